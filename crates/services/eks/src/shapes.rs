@@ -27,6 +27,13 @@ pub mod op {
         type Output = super::CreateAccessEntryResponse;
     }
 
+    pub struct CreateAddon;
+    impl Operation for CreateAddon {
+        const NAME: &'static str = "CreateAddon";
+        type Input = super::CreateAddonRequest;
+        type Output = super::CreateAddonResponse;
+    }
+
     pub struct CreateCluster;
     impl Operation for CreateCluster {
         const NAME: &'static str = "CreateCluster";
@@ -41,11 +48,25 @@ pub mod op {
         type Output = super::CreateNodegroupResponse;
     }
 
+    pub struct CreatePodIdentityAssociation;
+    impl Operation for CreatePodIdentityAssociation {
+        const NAME: &'static str = "CreatePodIdentityAssociation";
+        type Input = super::CreatePodIdentityAssociationRequest;
+        type Output = super::CreatePodIdentityAssociationResponse;
+    }
+
     pub struct DeleteAccessEntry;
     impl Operation for DeleteAccessEntry {
         const NAME: &'static str = "DeleteAccessEntry";
         type Input = super::DeleteAccessEntryRequest;
         type Output = super::DeleteAccessEntryResponse;
+    }
+
+    pub struct DeleteAddon;
+    impl Operation for DeleteAddon {
+        const NAME: &'static str = "DeleteAddon";
+        type Input = super::DeleteAddonRequest;
+        type Output = super::DeleteAddonResponse;
     }
 
     pub struct DeleteCluster;
@@ -62,11 +83,32 @@ pub mod op {
         type Output = super::DeleteNodegroupResponse;
     }
 
+    pub struct DeletePodIdentityAssociation;
+    impl Operation for DeletePodIdentityAssociation {
+        const NAME: &'static str = "DeletePodIdentityAssociation";
+        type Input = super::DeletePodIdentityAssociationRequest;
+        type Output = super::DeletePodIdentityAssociationResponse;
+    }
+
     pub struct DescribeAccessEntry;
     impl Operation for DescribeAccessEntry {
         const NAME: &'static str = "DescribeAccessEntry";
         type Input = super::DescribeAccessEntryRequest;
         type Output = super::DescribeAccessEntryResponse;
+    }
+
+    pub struct DescribeAddon;
+    impl Operation for DescribeAddon {
+        const NAME: &'static str = "DescribeAddon";
+        type Input = super::DescribeAddonRequest;
+        type Output = super::DescribeAddonResponse;
+    }
+
+    pub struct DescribeAddonVersions;
+    impl Operation for DescribeAddonVersions {
+        const NAME: &'static str = "DescribeAddonVersions";
+        type Input = super::DescribeAddonVersionsRequest;
+        type Output = super::DescribeAddonVersionsResponse;
     }
 
     pub struct DescribeCluster;
@@ -88,6 +130,13 @@ pub mod op {
         const NAME: &'static str = "DescribeNodegroup";
         type Input = super::DescribeNodegroupRequest;
         type Output = super::DescribeNodegroupResponse;
+    }
+
+    pub struct DescribePodIdentityAssociation;
+    impl Operation for DescribePodIdentityAssociation {
+        const NAME: &'static str = "DescribePodIdentityAssociation";
+        type Input = super::DescribePodIdentityAssociationRequest;
+        type Output = super::DescribePodIdentityAssociationResponse;
     }
 
     pub struct DescribeUpdate;
@@ -118,6 +167,13 @@ pub mod op {
         type Output = super::ListAccessPoliciesResponse;
     }
 
+    pub struct ListAddons;
+    impl Operation for ListAddons {
+        const NAME: &'static str = "ListAddons";
+        type Input = super::ListAddonsRequest;
+        type Output = super::ListAddonsResponse;
+    }
+
     pub struct ListAssociatedAccessPolicies;
     impl Operation for ListAssociatedAccessPolicies {
         const NAME: &'static str = "ListAssociatedAccessPolicies";
@@ -137,6 +193,13 @@ pub mod op {
         const NAME: &'static str = "ListNodegroups";
         type Input = super::ListNodegroupsRequest;
         type Output = super::ListNodegroupsResponse;
+    }
+
+    pub struct ListPodIdentityAssociations;
+    impl Operation for ListPodIdentityAssociations {
+        const NAME: &'static str = "ListPodIdentityAssociations";
+        type Input = super::ListPodIdentityAssociationsRequest;
+        type Output = super::ListPodIdentityAssociationsResponse;
     }
 
     pub struct ListTagsForResource;
@@ -174,6 +237,13 @@ pub mod op {
         type Output = super::UpdateAccessEntryResponse;
     }
 
+    pub struct UpdateAddon;
+    impl Operation for UpdateAddon {
+        const NAME: &'static str = "UpdateAddon";
+        type Input = super::UpdateAddonRequest;
+        type Output = super::UpdateAddonResponse;
+    }
+
     pub struct UpdateClusterConfig;
     impl Operation for UpdateClusterConfig {
         const NAME: &'static str = "UpdateClusterConfig";
@@ -200,6 +270,13 @@ pub mod op {
         const NAME: &'static str = "UpdateNodegroupVersion";
         type Input = super::UpdateNodegroupVersionRequest;
         type Output = super::UpdateNodegroupVersionResponse;
+    }
+
+    pub struct UpdatePodIdentityAssociation;
+    impl Operation for UpdatePodIdentityAssociation {
+        const NAME: &'static str = "UpdatePodIdentityAssociation";
+        type Input = super::UpdatePodIdentityAssociationRequest;
+        type Output = super::UpdatePodIdentityAssociationResponse;
     }
 }
 
@@ -286,6 +363,136 @@ pub struct ActiveCertificateAuthority {
     pub activated_by: Option<CertificateAuthorityActivatedBy>,
     #[serde(rename = "id", skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct Addon {
+    #[serde(rename = "addonArn", skip_serializing_if = "Option::is_none")]
+    pub addon_arn: Option<String>,
+    #[serde(rename = "addonName", skip_serializing_if = "Option::is_none")]
+    pub addon_name: Option<String>,
+    #[serde(rename = "addonVersion", skip_serializing_if = "Option::is_none")]
+    pub addon_version: Option<String>,
+    #[serde(rename = "clusterName", skip_serializing_if = "Option::is_none")]
+    pub cluster_name: Option<String>,
+    #[serde(rename = "configurationValues", skip_serializing_if = "Option::is_none")]
+    pub configuration_values: Option<String>,
+    #[serde(rename = "createdAt", skip_serializing_if = "Option::is_none")]
+    pub created_at: Option<shape::Timestamp>,
+    #[serde(rename = "health", skip_serializing_if = "Option::is_none")]
+    pub health: Option<AddonHealth>,
+    #[serde(rename = "marketplaceInformation", skip_serializing_if = "Option::is_none")]
+    pub marketplace_information: Option<MarketplaceInformation>,
+    #[serde(rename = "modifiedAt", skip_serializing_if = "Option::is_none")]
+    pub modified_at: Option<shape::Timestamp>,
+    #[serde(rename = "namespaceConfig", skip_serializing_if = "Option::is_none")]
+    pub namespace_config: Option<AddonNamespaceConfigResponse>,
+    #[serde(rename = "owner", skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    #[serde(rename = "podIdentityAssociations", skip_serializing_if = "Option::is_none")]
+    pub pod_identity_associations: Option<Vec<String>>,
+    #[serde(rename = "publisher", skip_serializing_if = "Option::is_none")]
+    pub publisher: Option<String>,
+    #[serde(rename = "serviceAccountRoleArn", skip_serializing_if = "Option::is_none")]
+    pub service_account_role_arn: Option<String>,
+    #[serde(rename = "status", skip_serializing_if = "Option::is_none")]
+    pub status: Option<AddonStatus>,
+    #[serde(rename = "tags", skip_serializing_if = "Option::is_none")]
+    pub tags: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct AddonHealth {
+    #[serde(rename = "issues", skip_serializing_if = "Option::is_none")]
+    pub issues: Option<Vec<AddonIssue>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct AddonInfo {
+    #[serde(rename = "addonName", skip_serializing_if = "Option::is_none")]
+    pub addon_name: Option<String>,
+    #[serde(rename = "addonVersions", skip_serializing_if = "Option::is_none")]
+    pub addon_versions: Option<Vec<AddonVersionInfo>>,
+    #[serde(rename = "defaultNamespace", skip_serializing_if = "Option::is_none")]
+    pub default_namespace: Option<String>,
+    #[serde(rename = "marketplaceInformation", skip_serializing_if = "Option::is_none")]
+    pub marketplace_information: Option<MarketplaceInformation>,
+    #[serde(rename = "owner", skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    #[serde(rename = "publisher", skip_serializing_if = "Option::is_none")]
+    pub publisher: Option<String>,
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    pub r#type: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct AddonIssue {
+    #[serde(rename = "code", skip_serializing_if = "Option::is_none")]
+    pub code: Option<AddonIssueCode>,
+    #[serde(rename = "message", skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    #[serde(rename = "resourceIds", skip_serializing_if = "Option::is_none")]
+    pub resource_ids: Option<Vec<String>>,
+}
+
+string_enum!(AddonIssueCode {
+    AccessDenied = "AccessDenied",
+    InternalFailure = "InternalFailure",
+    ClusterUnreachable = "ClusterUnreachable",
+    InsufficientNumberOfReplicas = "InsufficientNumberOfReplicas",
+    ConfigurationConflict = "ConfigurationConflict",
+    AdmissionRequestDenied = "AdmissionRequestDenied",
+    UnsupportedAddonModification = "UnsupportedAddonModification",
+    K8sResourceNotFound = "K8sResourceNotFound",
+    AddonSubscriptionNeeded = "AddonSubscriptionNeeded",
+    AddonPermissionFailure = "AddonPermissionFailure",
+});
+
+#[derive(Deserialize)]
+pub struct AddonNamespaceConfigRequest {
+    #[serde(rename = "namespace")]
+    pub namespace: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct AddonNamespaceConfigResponse {
+    #[serde(rename = "namespace", skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct AddonPodIdentityAssociations {
+    #[serde(rename = "roleArn")]
+    pub role_arn: String,
+    #[serde(rename = "serviceAccount")]
+    pub service_account: String,
+}
+
+string_enum!(AddonStatus {
+    Creating = "CREATING",
+    Active = "ACTIVE",
+    CreateFailed = "CREATE_FAILED",
+    Updating = "UPDATING",
+    Deleting = "DELETING",
+    DeleteFailed = "DELETE_FAILED",
+    Degraded = "DEGRADED",
+    UpdateFailed = "UPDATE_FAILED",
+});
+
+#[derive(Default, Serialize)]
+pub struct AddonVersionInfo {
+    #[serde(rename = "addonVersion", skip_serializing_if = "Option::is_none")]
+    pub addon_version: Option<String>,
+    #[serde(rename = "architecture", skip_serializing_if = "Option::is_none")]
+    pub architecture: Option<Vec<String>>,
+    #[serde(rename = "compatibilities", skip_serializing_if = "Option::is_none")]
+    pub compatibilities: Option<Vec<Compatibility>>,
+    #[serde(rename = "computeTypes", skip_serializing_if = "Option::is_none")]
+    pub compute_types: Option<Vec<String>>,
+    #[serde(rename = "requiresConfiguration", skip_serializing_if = "Option::is_none")]
+    pub requires_configuration: Option<bool>,
+    #[serde(rename = "requiresIamPermissions", skip_serializing_if = "Option::is_none")]
+    pub requires_iam_permissions: Option<bool>,
 }
 
 #[derive(Default, Serialize)]
@@ -526,6 +733,16 @@ string_enum!(ClusterVersionStatus {
     ExtendedSupport = "extended-support",
 });
 
+#[derive(Default, Serialize)]
+pub struct Compatibility {
+    #[serde(rename = "clusterVersion", skip_serializing_if = "Option::is_none")]
+    pub cluster_version: Option<String>,
+    #[serde(rename = "defaultVersion", skip_serializing_if = "Option::is_none")]
+    pub default_version: Option<bool>,
+    #[serde(rename = "platformVersions", skip_serializing_if = "Option::is_none")]
+    pub platform_versions: Option<Vec<String>>,
+}
+
 #[derive(Deserialize)]
 pub struct ComputeConfigRequest {
     #[serde(rename = "enabled")]
@@ -651,6 +868,36 @@ pub struct CreateAccessEntryResponse {
 }
 
 #[derive(Deserialize)]
+pub struct CreateAddonRequest {
+    #[serde(rename = "addonName")]
+    pub addon_name: String,
+    #[serde(rename = "addonVersion")]
+    pub addon_version: Option<String>,
+    #[serde(rename = "clientRequestToken")]
+    pub client_request_token: Option<String>,
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+    #[serde(rename = "configurationValues")]
+    pub configuration_values: Option<String>,
+    #[serde(rename = "namespaceConfig")]
+    pub namespace_config: Option<AddonNamespaceConfigRequest>,
+    #[serde(rename = "podIdentityAssociations")]
+    pub pod_identity_associations: Option<Vec<AddonPodIdentityAssociations>>,
+    #[serde(rename = "resolveConflicts")]
+    pub resolve_conflicts: Option<ResolveConflicts>,
+    #[serde(rename = "serviceAccountRoleArn")]
+    pub service_account_role_arn: Option<String>,
+    #[serde(rename = "tags")]
+    pub tags: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct CreateAddonResponse {
+    #[serde(rename = "addon", skip_serializing_if = "Option::is_none")]
+    pub addon: Option<Addon>,
+}
+
+#[derive(Deserialize)]
 pub struct CreateClusterRequest {
     #[serde(rename = "accessConfig")]
     pub access_config: Option<CreateAccessConfigRequest>,
@@ -755,6 +1002,36 @@ pub struct CreateNodegroupResponse {
 }
 
 #[derive(Deserialize)]
+pub struct CreatePodIdentityAssociationRequest {
+    #[serde(rename = "clientRequestToken")]
+    pub client_request_token: Option<String>,
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+    #[serde(rename = "disableSessionTags")]
+    pub disable_session_tags: Option<bool>,
+    #[serde(rename = "namespace")]
+    pub namespace: String,
+    #[serde(rename = "policy")]
+    pub policy: Option<String>,
+    #[serde(rename = "roleArn")]
+    pub role_arn: String,
+    #[serde(rename = "serviceAccount")]
+    pub service_account: String,
+    #[serde(rename = "tags")]
+    pub tags: Option<BTreeMap<String, String>>,
+    #[serde(rename = "targetRoleArn")]
+    pub target_role_arn: Option<String>,
+    #[serde(rename = "workloadIdentityConfig")]
+    pub workload_identity_config: Option<WorkloadIdentityConfigRequest>,
+}
+
+#[derive(Default, Serialize)]
+pub struct CreatePodIdentityAssociationResponse {
+    #[serde(rename = "association", skip_serializing_if = "Option::is_none")]
+    pub association: Option<PodIdentityAssociation>,
+}
+
+#[derive(Deserialize)]
 pub struct DeleteAccessEntryRequest {
     #[serde(rename = "clusterName")]
     pub cluster_name: String,
@@ -764,6 +1041,22 @@ pub struct DeleteAccessEntryRequest {
 
 #[derive(Default, Serialize)]
 pub struct DeleteAccessEntryResponse {
+}
+
+#[derive(Deserialize)]
+pub struct DeleteAddonRequest {
+    #[serde(rename = "addonName")]
+    pub addon_name: String,
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+    #[serde(rename = "preserve")]
+    pub preserve: Option<bool>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DeleteAddonResponse {
+    #[serde(rename = "addon", skip_serializing_if = "Option::is_none")]
+    pub addon: Option<Addon>,
 }
 
 #[derive(Deserialize)]
@@ -793,6 +1086,20 @@ pub struct DeleteNodegroupResponse {
 }
 
 #[derive(Deserialize)]
+pub struct DeletePodIdentityAssociationRequest {
+    #[serde(rename = "associationId")]
+    pub association_id: String,
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+}
+
+#[derive(Default, Serialize)]
+pub struct DeletePodIdentityAssociationResponse {
+    #[serde(rename = "association", skip_serializing_if = "Option::is_none")]
+    pub association: Option<PodIdentityAssociation>,
+}
+
+#[derive(Deserialize)]
 pub struct DescribeAccessEntryRequest {
     #[serde(rename = "clusterName")]
     pub cluster_name: String,
@@ -804,6 +1111,46 @@ pub struct DescribeAccessEntryRequest {
 pub struct DescribeAccessEntryResponse {
     #[serde(rename = "accessEntry", skip_serializing_if = "Option::is_none")]
     pub access_entry: Option<AccessEntry>,
+}
+
+#[derive(Deserialize)]
+pub struct DescribeAddonRequest {
+    #[serde(rename = "addonName")]
+    pub addon_name: String,
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribeAddonResponse {
+    #[serde(rename = "addon", skip_serializing_if = "Option::is_none")]
+    pub addon: Option<Addon>,
+}
+
+#[derive(Deserialize)]
+pub struct DescribeAddonVersionsRequest {
+    #[serde(rename = "addonName")]
+    pub addon_name: Option<String>,
+    #[serde(rename = "kubernetesVersion")]
+    pub kubernetes_version: Option<String>,
+    #[serde(rename = "maxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "nextToken")]
+    pub next_token: Option<String>,
+    #[serde(rename = "owners")]
+    pub owners: Option<Vec<String>>,
+    #[serde(rename = "publishers")]
+    pub publishers: Option<Vec<String>>,
+    #[serde(rename = "types")]
+    pub types: Option<Vec<String>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribeAddonVersionsResponse {
+    #[serde(rename = "addons", skip_serializing_if = "Option::is_none")]
+    pub addons: Option<Vec<AddonInfo>>,
+    #[serde(rename = "nextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -858,6 +1205,20 @@ pub struct DescribeNodegroupRequest {
 pub struct DescribeNodegroupResponse {
     #[serde(rename = "nodegroup", skip_serializing_if = "Option::is_none")]
     pub nodegroup: Option<Nodegroup>,
+}
+
+#[derive(Deserialize)]
+pub struct DescribePodIdentityAssociationRequest {
+    #[serde(rename = "associationId")]
+    pub association_id: String,
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribePodIdentityAssociationResponse {
+    #[serde(rename = "association", skip_serializing_if = "Option::is_none")]
+    pub association: Option<PodIdentityAssociation>,
 }
 
 #[derive(Deserialize)]
@@ -1172,6 +1533,24 @@ pub struct ListAccessPoliciesResponse {
 }
 
 #[derive(Deserialize)]
+pub struct ListAddonsRequest {
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+    #[serde(rename = "maxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "nextToken")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct ListAddonsResponse {
+    #[serde(rename = "addons", skip_serializing_if = "Option::is_none")]
+    pub addons: Option<Vec<String>>,
+    #[serde(rename = "nextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
 pub struct ListAssociatedAccessPoliciesRequest {
     #[serde(rename = "clusterName")]
     pub cluster_name: String,
@@ -1232,6 +1611,28 @@ pub struct ListNodegroupsResponse {
 }
 
 #[derive(Deserialize)]
+pub struct ListPodIdentityAssociationsRequest {
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+    #[serde(rename = "maxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "namespace")]
+    pub namespace: Option<String>,
+    #[serde(rename = "nextToken")]
+    pub next_token: Option<String>,
+    #[serde(rename = "serviceAccount")]
+    pub service_account: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct ListPodIdentityAssociationsResponse {
+    #[serde(rename = "associations", skip_serializing_if = "Option::is_none")]
+    pub associations: Option<Vec<PodIdentityAssociationSummary>>,
+    #[serde(rename = "nextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
 pub struct ListTagsForResourceRequest {
     #[serde(rename = "resourceArn")]
     pub resource_arn: String,
@@ -1287,6 +1688,14 @@ string_enum!(LogType {
 pub struct Logging {
     #[serde(rename = "clusterLogging", skip_serializing_if = "Option::is_none")]
     pub cluster_logging: Option<Vec<LogSetup>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct MarketplaceInformation {
+    #[serde(rename = "productId", skip_serializing_if = "Option::is_none")]
+    pub product_id: Option<String>,
+    #[serde(rename = "productUrl", skip_serializing_if = "Option::is_none")]
+    pub product_url: Option<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -1524,6 +1933,56 @@ pub struct PodGcControllerVersionConfig {
 }
 
 #[derive(Default, Serialize)]
+pub struct PodIdentityAssociation {
+    #[serde(rename = "associationArn", skip_serializing_if = "Option::is_none")]
+    pub association_arn: Option<String>,
+    #[serde(rename = "associationId", skip_serializing_if = "Option::is_none")]
+    pub association_id: Option<String>,
+    #[serde(rename = "clusterName", skip_serializing_if = "Option::is_none")]
+    pub cluster_name: Option<String>,
+    #[serde(rename = "createdAt", skip_serializing_if = "Option::is_none")]
+    pub created_at: Option<shape::Timestamp>,
+    #[serde(rename = "disableSessionTags", skip_serializing_if = "Option::is_none")]
+    pub disable_session_tags: Option<bool>,
+    #[serde(rename = "externalId", skip_serializing_if = "Option::is_none")]
+    pub external_id: Option<String>,
+    #[serde(rename = "modifiedAt", skip_serializing_if = "Option::is_none")]
+    pub modified_at: Option<shape::Timestamp>,
+    #[serde(rename = "namespace", skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    #[serde(rename = "ownerArn", skip_serializing_if = "Option::is_none")]
+    pub owner_arn: Option<String>,
+    #[serde(rename = "policy", skip_serializing_if = "Option::is_none")]
+    pub policy: Option<String>,
+    #[serde(rename = "roleArn", skip_serializing_if = "Option::is_none")]
+    pub role_arn: Option<String>,
+    #[serde(rename = "serviceAccount", skip_serializing_if = "Option::is_none")]
+    pub service_account: Option<String>,
+    #[serde(rename = "tags", skip_serializing_if = "Option::is_none")]
+    pub tags: Option<BTreeMap<String, String>>,
+    #[serde(rename = "targetRoleArn", skip_serializing_if = "Option::is_none")]
+    pub target_role_arn: Option<String>,
+    #[serde(rename = "workloadIdentityConfig", skip_serializing_if = "Option::is_none")]
+    pub workload_identity_config: Option<WorkloadIdentityConfigResponse>,
+}
+
+#[derive(Default, Serialize)]
+pub struct PodIdentityAssociationSummary {
+    #[serde(rename = "associationArn", skip_serializing_if = "Option::is_none")]
+    pub association_arn: Option<String>,
+    #[serde(rename = "associationId", skip_serializing_if = "Option::is_none")]
+    pub association_id: Option<String>,
+    #[serde(rename = "clusterName", skip_serializing_if = "Option::is_none")]
+    pub cluster_name: Option<String>,
+    #[serde(rename = "namespace", skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    #[serde(rename = "ownerArn", skip_serializing_if = "Option::is_none")]
+    pub owner_arn: Option<String>,
+    #[serde(rename = "serviceAccount", skip_serializing_if = "Option::is_none")]
+    pub service_account: Option<String>,
+}
+
+#[derive(Default, Serialize)]
 pub struct PortRangeConstraints {
     #[serde(rename = "maxPort", skip_serializing_if = "Option::is_none")]
     pub max_port: Option<IntegerRangeConstraint>,
@@ -1593,6 +2052,12 @@ string_enum!(RepairAction {
     Replace = "Replace",
     Reboot = "Reboot",
     NoAction = "NoAction",
+});
+
+string_enum!(ResolveConflicts {
+    Overwrite = "OVERWRITE",
+    None = "NONE",
+    Preserve = "PRESERVE",
 });
 
 #[derive(Default, Serialize)]
@@ -1758,6 +2223,32 @@ pub struct UpdateAccessEntryRequest {
 pub struct UpdateAccessEntryResponse {
     #[serde(rename = "accessEntry", skip_serializing_if = "Option::is_none")]
     pub access_entry: Option<AccessEntry>,
+}
+
+#[derive(Deserialize)]
+pub struct UpdateAddonRequest {
+    #[serde(rename = "addonName")]
+    pub addon_name: String,
+    #[serde(rename = "addonVersion")]
+    pub addon_version: Option<String>,
+    #[serde(rename = "clientRequestToken")]
+    pub client_request_token: Option<String>,
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+    #[serde(rename = "configurationValues")]
+    pub configuration_values: Option<String>,
+    #[serde(rename = "podIdentityAssociations")]
+    pub pod_identity_associations: Option<Vec<AddonPodIdentityAssociations>>,
+    #[serde(rename = "resolveConflicts")]
+    pub resolve_conflicts: Option<ResolveConflicts>,
+    #[serde(rename = "serviceAccountRoleArn")]
+    pub service_account_role_arn: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct UpdateAddonResponse {
+    #[serde(rename = "update", skip_serializing_if = "Option::is_none")]
+    pub update: Option<Update>,
 }
 
 #[derive(Deserialize)]
@@ -1953,6 +2444,32 @@ string_enum!(UpdateParamType {
     SigningStatus = "SigningStatus",
 });
 
+#[derive(Deserialize)]
+pub struct UpdatePodIdentityAssociationRequest {
+    #[serde(rename = "associationId")]
+    pub association_id: String,
+    #[serde(rename = "clientRequestToken")]
+    pub client_request_token: Option<String>,
+    #[serde(rename = "clusterName")]
+    pub cluster_name: String,
+    #[serde(rename = "disableSessionTags")]
+    pub disable_session_tags: Option<bool>,
+    #[serde(rename = "policy")]
+    pub policy: Option<String>,
+    #[serde(rename = "roleArn")]
+    pub role_arn: Option<String>,
+    #[serde(rename = "targetRoleArn")]
+    pub target_role_arn: Option<String>,
+    #[serde(rename = "workloadIdentityConfig")]
+    pub workload_identity_config: Option<WorkloadIdentityConfigRequest>,
+}
+
+#[derive(Default, Serialize)]
+pub struct UpdatePodIdentityAssociationResponse {
+    #[serde(rename = "association", skip_serializing_if = "Option::is_none")]
+    pub association: Option<PodIdentityAssociation>,
+}
+
 string_enum!(UpdateStatus {
     InProgress = "InProgress",
     Failed = "Failed",
@@ -2066,6 +2583,26 @@ string_enum!(WarmPoolState {
     Running = "RUNNING",
     Hibernated = "HIBERNATED",
 });
+
+#[derive(Deserialize)]
+pub struct WorkloadIdentityConfigRequest {
+    #[serde(rename = "enabled")]
+    pub enabled: Option<bool>,
+    #[serde(rename = "providerArn")]
+    pub provider_arn: Option<String>,
+    #[serde(rename = "templateArn")]
+    pub template_arn: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct WorkloadIdentityConfigResponse {
+    #[serde(rename = "enabled", skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    #[serde(rename = "providerArn", skip_serializing_if = "Option::is_none")]
+    pub provider_arn: Option<String>,
+    #[serde(rename = "templateArn", skip_serializing_if = "Option::is_none")]
+    pub template_arn: Option<String>,
+}
 
 #[derive(Deserialize)]
 pub struct ZonalShiftConfigRequest {
