@@ -15,7 +15,7 @@ umask 022
 readonly DEFAULT_VERSIONS=(1.33 1.34)
 # Debian 13 has etcd 3.5. API servers need its watch progress notifications, which Debian 12's version lacks.
 readonly SUITE=trixie ETCD_VERSION=3.5
-readonly NODE_PACKAGES=bash,ca-certificates,conntrack,containerd,containernetworking-plugins,coreutils,grep,iproute2,iptables,mount,nftables,runc,sed,util-linux
+readonly NODE_PACKAGES=bash,ca-certificates,conntrack,containerd,containernetworking-plugins,coreutils,grep,iproute2,iptables,mount,nftables,runc,sed,socat,util-linux
 readonly NODE_IMAGES=usr/share/barque/images
 
 fail() {

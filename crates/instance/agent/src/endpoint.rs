@@ -26,6 +26,7 @@ mod metadata_file;
 mod node_registry;
 mod offline;
 mod path_id;
+mod pods;
 mod protection;
 mod relay;
 mod routes;

@@ -10,19 +10,30 @@ use std::sync::{Arc, OnceLock, Weak};
 /// Answers the reviews of Kubernetes API servers.
 #[async_trait::async_trait]
 pub trait Reviewer: Send + Sync {
-    /// Returns the JSON response to a `TokenReview` or `SubjectAccessReview` that `task` sent. The caller has
-    /// performed a linearizable read.
+    /// Returns the JSON response to a `TokenReview`, a `SubjectAccessReview` or a request for a pod's credentials
+    /// that `task` sent. The caller has performed a linearizable read.
     ///
     /// # Errors
     ///
-    /// Returns `AccessDeniedException` unless `task` is an API server, and `InvalidParameterException` for a
-    /// malformed review.
+    /// Returns `AccessDeniedException` unless `task` is an API server or, for credentials, a node. Returns
+    /// `InvalidParameterException` for a malformed review.
     async fn review(
         &self,
         master: &MasterContext,
         task: &Task,
         review: &[u8],
     ) -> Result<Vec<u8>, OperationError>;
+
+    /// Returns the JSON Web Key Set of the cluster whose OpenID Connect issuer is `https://ISSUER`, if there is one.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the cluster's keys cannot be read.
+    async fn issuer_keys(
+        &self,
+        master: &MasterContext,
+        issuer: &str,
+    ) -> Result<Option<Vec<u8>>, OperationError>;
 }
 
 /// Verifies presigned STS requests without executing them.

@@ -2,6 +2,7 @@
 
 mod access_entry;
 mod access_policy;
+mod addon;
 mod cluster;
 mod create_cluster;
 mod create_nodegroup;
@@ -9,6 +10,7 @@ mod logging;
 mod network;
 mod nodegroup;
 mod nodegroup_settings;
+mod pod_identity;
 pub(crate) mod recorded;
 mod tags;
 mod update;

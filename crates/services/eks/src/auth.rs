@@ -4,8 +4,11 @@
 //! unique ID into the user's `extra`. A `SubjectAccessReview` finds the entry by that ID and evaluates its access
 //! policies. It never denies, so RBAC can always grant more.
 
+mod pod;
 pub(crate) mod policy;
 pub(crate) mod principal;
+
+pub(crate) use pod::{POD_IDENTITY_AUDIENCE, POD_IDENTITY_PRINCIPAL};
 
 use crate::control_plane::cluster_of_task;
 use crate::rows::{PRINCIPAL_INDEX, child_id};
@@ -19,12 +22,14 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The members of both kinds of reviews that are used.
+/// The members of reviews that are used.
 #[derive(Deserialize)]
 #[serde(tag = "kind", content = "spec", rename_all_fields = "camelCase")]
 enum Review {
     #[serde(rename = "TokenReview")]
     Token { token: String },
+    #[serde(rename = "PodIdentity")]
+    Pod { token: String },
     #[serde(rename = "SubjectAccessReview")]
     Access {
         #[serde(default)]
@@ -38,25 +43,37 @@ pub(crate) struct Webhooks;
 
 #[async_trait::async_trait]
 impl Reviewer for Webhooks {
+    async fn issuer_keys(
+        &self,
+        master: &MasterContext,
+        issuer: &str,
+    ) -> Result<Option<Vec<u8>>, OperationError> {
+        pod::issuer_keys(master, issuer).await
+    }
+
     async fn review(
         &self,
         master: &MasterContext,
         task: &Task,
         review: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
-        let cluster =
-            read(master, Consistency::Stale, |view| Ok::<_, StoreError>(cluster_of_task(view, task))).await?;
-        let cluster =
-            cluster.ok_or_else(|| denied("The task is not the API server of a Kubernetes cluster."))?;
         // The parser's message could quote the token.
         let review = serde_json::from_slice(review)
             .map_err(|_| OperationError::invalid("The review is malformed."))?;
+
+        let cluster =
+            read(master, Consistency::Stale, |view| Ok::<_, StoreError>(cluster_of_task(view, task))).await?;
+        let cluster =
+            cluster.ok_or_else(|| denied("The task is not the API server of a Kubernetes cluster."));
         let (group, kind, status) = match review {
+            Review::Pod { token } => {
+                return Ok(pod::credentials(master, task, &token).await?.to_string().into_bytes());
+            }
             Review::Token { token } => {
-                ("authentication", "TokenReview", token_status(master, &cluster, &token).await?)
+                ("authentication", "TokenReview", token_status(master, &cluster?, &token).await?)
             }
             Review::Access { extra, resource_attributes } => {
-                let status = access_status(master, &cluster, &extra, resource_attributes.as_ref()).await?;
+                let status = access_status(master, &cluster?, &extra, resource_attributes.as_ref()).await?;
                 ("authorization", "SubjectAccessReview", status)
             }
         };

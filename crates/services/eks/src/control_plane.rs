@@ -141,13 +141,18 @@ pub(crate) fn load(view: &View<'_>, cluster: &str) -> Result<Option<(ControlPlan
     Ok(Some((row.value, Pki::decode(&secret.unwrap_or_default())?)))
 }
 
+/// Returns the control plane of the cluster that `task` is a part of.
+pub(crate) fn of_task(view: &View<'_>, task: &Task) -> Option<ControlPlane> {
+    view.with_state(|state| managed::definition_of(state, task).map(drop))??;
+    let (id, _) = task.definition.family.as_str().strip_prefix(NAME_PREFIX)?.split_once('-')?;
+
+    Some(view.find::<ControlPlane>(BY_RESOURCE_ID, id, None).next()?.ok()?.value)
+}
+
 /// Returns the name of the cluster for which `task` runs an API server.
 pub(crate) fn cluster_of_task(view: &View<'_>, task: &Task) -> Option<String> {
-    view.with_state(|state| managed::definition_of(state, task).map(drop))??;
-    let family = task.definition.family.as_str();
-    let (id, _) = family.strip_prefix(NAME_PREFIX)?.split_once('-')?;
-    let row = view.find::<ControlPlane>(BY_RESOURCE_ID, id, None).next()?.ok()?;
-    (0..ZONES).any(|zone| row.api_service(zone) == family).then_some(row.value.cluster)
+    let row = of_task(view, task)?;
+    (0..ZONES).any(|zone| row.api_service(zone) == task.definition.family.as_str()).then_some(row.cluster)
 }
 
 /// Reconciles one control plane. It remembers only for how long parts have been unhealthy, so a new leader waits

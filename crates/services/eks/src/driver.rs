@@ -1,5 +1,5 @@
-//! The leader's loop. Each cluster has separate keys for its control plane, snapshots, nodes and load balancers,
-//! so a slow call delays nothing else.
+//! The leader's loop. Each cluster has separate keys for its control plane, add-ons, snapshots, nodes and load
+//! balancers, so a slow call delays nothing else.
 
 mod context;
 mod failure;
@@ -12,8 +12,8 @@ pub(crate) use images::image_issue;
 pub(crate) use services::{definition_digest, registered_digest};
 
 use crate::control_plane;
-use crate::stored::{Cluster, Status};
-use crate::{load_balancer, nodes};
+use crate::stored::{Addon, Cluster, PodIdentityAssociation, Status};
+use crate::{addons, load_balancer, nodes};
 use barque_context::MasterContext;
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State, Timestamp};
 use barque_service_kit::{Key, Resource, Services};
@@ -39,7 +39,8 @@ pub(crate) enum Progress {
 /// its resources.
 type Hook = for<'a> fn(&'a ClusterContext) -> BoxFuture<'a, Result<Progress, DriverError>>;
 
-const HOOKS: [(&str, Hook); 3] = [
+const HOOKS: [(&str, Hook); 4] = [
+    ("add-ons", |context| addons::reconcile(context).boxed()),
     ("snapshots", |context| control_plane::reconcile_snapshots(context).boxed()),
     ("nodes", |context| nodes::reconcile(context).boxed()),
     ("load balancers", |context| load_balancer::reconcile(context).boxed()),
@@ -54,9 +55,11 @@ pub(crate) struct Part {
 }
 
 impl Part {
+    /// Returns the parts of the cluster that a row belongs to.
     fn all_of(key: &Key) -> Vec<Self> {
+        let cluster = key.id.split('/').next().unwrap_or_default();
         let hooks = [None].into_iter().chain((0..HOOKS.len()).map(Some));
-        hooks.map(|hook| Self { cluster: key.id.clone(), hook }).collect()
+        hooks.map(|hook| Self { cluster: cluster.to_owned(), hook }).collect()
     }
 }
 
@@ -93,7 +96,8 @@ impl Reconciler for Clusters {
     }
 
     fn affected(&self, _: &State, events: &[&Event]) -> Vec<Part> {
-        control::changed(events, &[Cluster::KIND]).flat_map(Part::all_of).collect()
+        const KINDS: &[&str] = &[Cluster::KIND, Addon::KIND, PodIdentityAssociation::KIND];
+        control::changed(events, KINDS).flat_map(Part::all_of).collect()
     }
 
     async fn reconcile(&self, leader: &Leader, part: &Part, memory: &mut Self::Memory) -> PassResult {

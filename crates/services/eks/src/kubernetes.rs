@@ -7,9 +7,10 @@ pub(crate) use event::Event;
 
 use crate::control_plane::{API_SERVER, API_SERVER_PORT};
 use crate::pki::Pki;
+use crate::stored::ControlPlane;
 use crate::tunnel::{Connection, JSON, Server};
 use barque_context::MasterContext;
-use barque_model::Task;
+use barque_model::{HealthStatus, Task, TaskStatus};
 use hyper::Method;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -25,8 +26,22 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) const fn new(master: MasterContext, pki: Arc<Pki>, servers: Vec<Arc<Task>>) -> Self {
-        Self { master, pki, servers }
+    /// Returns a client that prefers the API servers that are healthy targets of the load balancer.
+    pub(crate) fn new(master: &MasterContext, control_plane: &ControlPlane, pki: Arc<Pki>) -> Self {
+        let mut servers = master.replica().with_state(|state| {
+            let zones = 0..control_plane.zones.len();
+            let keys = zones.filter_map(|zone| control_plane.service_key(&control_plane.api_service(zone)));
+            let tasks = keys.flat_map(|key| Vec::from_iter(state.live_tasks_of_service(&key).cloned()));
+
+            Vec::from_iter(tasks.filter(|task| {
+                task.last_status == TaskStatus::Running
+                    && !task.is_terminating()
+                    && state.instance_of(task).is_some_and(|instance| instance.connected)
+            }))
+        });
+
+        servers.sort_by_key(|task| task.target_status() != Some(HealthStatus::Healthy));
+        Self { master: master.clone(), pki, servers }
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Error> {

@@ -11,12 +11,14 @@
 //!   next leader resumes it.
 //! - A cluster or a node group has at most one update in progress.
 //! - Only the control-plane tasks of a cluster can have its tokens and requests reviewed.
+//! - A pod gets credentials only for its own token, and only through its own node.
 //! - A token is verified in place; its URL is never fetched.
 //!
 //! # Not here
 //! The protection of its tasks (`barque-context`), the routing of pod addresses (`barque-host`), and the images
 //! (`deploy/kubernetes`).
 
+mod addons;
 mod api;
 mod auth;
 mod control_plane;
@@ -64,6 +66,8 @@ pub fn service() -> Service {
         .kind(Kind::of::<stored::Nodegroup>(DESCRIPTORS))
         .kind(Kind::of::<stored::Update>(DESCRIPTORS))
         .kind(Kind::of::<stored::AccessEntry>(DESCRIPTORS))
+        .kind(Kind::of::<stored::Addon>(DESCRIPTORS))
+        .kind(Kind::of::<stored::PodIdentityAssociation>(DESCRIPTORS))
         .kind(Kind::of::<stored::ControlPlane>(DESCRIPTORS))
         .kind(Kind::of::<stored::ServiceLoadBalancer>(DESCRIPTORS))
         .reconciler_with_services(driver::Clusters::new)
@@ -80,6 +84,12 @@ pub fn service() -> Service {
         .mutation::<op::DeleteAccessEntry>()
         .mutation::<op::AssociateAccessPolicy>()
         .mutation::<op::DisassociateAccessPolicy>()
+        .mutation::<op::CreateAddon>()
+        .mutation::<op::UpdateAddon>()
+        .mutation::<op::DeleteAddon>()
+        .mutation::<op::CreatePodIdentityAssociation>()
+        .mutation::<op::UpdatePodIdentityAssociation>()
+        .mutation::<op::DeletePodIdentityAssociation>()
         .mutation::<op::TagResource>()
         .mutation::<op::UntagResource>()
         .query::<op::DescribeCluster>()
@@ -93,7 +103,13 @@ pub fn service() -> Service {
         .query::<op::ListAccessEntries>()
         .query::<op::ListAccessPolicies>()
         .query::<op::ListAssociatedAccessPolicies>()
+        .query::<op::DescribeAddon>()
+        .query::<op::DescribeAddonVersions>()
+        .query::<op::ListAddons>()
+        .query::<op::DescribePodIdentityAssociation>()
+        .query::<op::ListPodIdentityAssociations>()
         .query::<op::ListTagsForResource>()
+        .recorded_fields(&api::recorded::ADDON)
         .recorded_fields(&api::recorded::CLUSTER)
         .recorded_fields(&api::recorded::NODEGROUP)
 }

@@ -11,7 +11,6 @@
 //!   object is lost.
 //! - A disk is deleted only if its node is in no group and has no PersistentVolume, or together with the cluster.
 
-mod addons;
 mod certificates;
 mod drain;
 mod group;
@@ -24,21 +23,22 @@ mod plan;
 mod storage;
 mod sweep;
 
-pub(crate) use identity::file;
+pub(crate) use identity::{file, node_of};
 
 use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::kubernetes::Client;
-use crate::rows::child_id;
+use crate::rows::children;
 use crate::stored::Nodegroup;
 use barque_context::Consistency;
-use barque_service_kit::{StoreError, View, read};
+use barque_service_kit::read;
 use observe::Observation;
 use std::collections::BTreeSet;
 
 /// Makes one round for all nodes of a cluster.
 pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, DriverError> {
     let groups =
-        read(&context.master, Consistency::Stale, |view| groups(view, &context.cluster.name)).await?;
+        read(&context.master, Consistency::Stale, |view| children::<Nodegroup>(view, &context.cluster.name))
+            .await?;
     let members = BTreeSet::from_iter(groups.iter().flat_map(|group| &group.nodes).map(String::as_str));
 
     let client = context.kubernetes();
@@ -57,11 +57,7 @@ pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, Driv
     outcomes.into_iter().try_fold(Progress::Idle, |progress, outcome| Ok(progress.and(outcome?)))
 }
 
-fn groups(view: &View<'_>, cluster: &str) -> Result<Vec<Nodegroup>, StoreError> {
-    view.list::<Nodegroup>(&child_id(cluster, ""), None).map(|group| Ok(group?.value)).collect()
-}
-
-/// Approves certificates, installs the add-ons and provisions volumes.
+/// Approves certificates and provisions volumes.
 async fn maintain(
     context: &ClusterContext,
     client: &Client,
@@ -73,6 +69,5 @@ async fn maintain(
     }
 
     certificates::approve(client, &observation.addresses()).await?;
-    addons::install(client, &context.cluster).await?;
     storage::Provisioner { context, client, observation, members }.run().await
 }

@@ -4,15 +4,16 @@
 
 use barque_model::Timestamp;
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose,
+    KeyPair, KeyUsagePurpose, PublicKeyData,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -94,6 +95,19 @@ impl Pki {
     /// Returns the key that verifies service account tokens, in PEM.
     pub(crate) fn service_account_public_key(&self) -> Result<String, PkiError> {
         Ok(KeyPair::from_pem(&self.service_account_key)?.public_key_pem())
+    }
+
+    /// Returns the same key as a JSON Web Key Set, with the ID that Kubernetes puts into tokens.
+    pub(crate) fn service_account_key_set(&self) -> Result<serde_json::Value, PkiError> {
+        let key = KeyPair::from_pem(&self.service_account_key)?;
+        let id = URL_SAFE_NO_PAD.encode(Sha256::digest(key.subject_public_key_info()));
+
+        // The first byte marks an uncompressed point.
+        let point = key.public_key_raw().get(1..).unwrap_or_default();
+        let (x, y) = point.split_at(point.len() / 2);
+        let curve = format!("P-{}", x.len() * 8);
+        let [x, y] = [x, y].map(|coordinate| URL_SAFE_NO_PAD.encode(coordinate));
+        Ok(json!({"keys": [{"kid": id, "kty": "EC", "crv": curve, "x": x, "y": y}]}))
     }
 
     /// Issues a client certificate for a year, and returns it with its key in one PEM text.

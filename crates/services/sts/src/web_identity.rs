@@ -9,9 +9,10 @@ use barque_context::access::directory::OidcProvider;
 use barque_context::role_session::{SessionRequest, WebIdentity};
 use barque_service_kit::code::from_operation;
 use barque_service_kit::{Access, Action, Context, Error, View};
+use std::sync::Arc;
 
 use crate::assume_role::{assume, audited_resources, policy_arns};
-use crate::jwt::{Token, TokenError};
+use crate::jwt::{KeySet, Token, TokenError};
 use crate::shapes::{
     AssumeRoleWithWebIdentityRequest as Input, AssumeRoleWithWebIdentityResponse as Output, code, op,
 };
@@ -39,7 +40,10 @@ impl Action<op::AssumeRoleWithWebIdentity> for AssumeRoleWithWebIdentity {
         let token = Token::parse(&input.web_identity_token)?;
         let claims = Claims::parse(token.payload())?;
         let (issuer, provider) = find_provider(context, claims.issuer()).await?;
-        let keys = self.keys.get(issuer, &provider.thumbprints, &token, &context.master.local()).await?;
+        let keys = match cluster_keys(context, issuer).await? {
+            Some(keys) => Arc::new(keys),
+            None => self.keys.get(issuer, &provider.thumbprints, &token, &context.master.local()).await?,
+        };
         token.verify(&keys)?;
         claims.check_time(context.master.replica().now().0)?;
         let audience = claims.audience(&provider.client_ids)?;
@@ -84,6 +88,14 @@ impl From<TokenError> for Error {
 
 fn session_name(input: &Input) -> Result<&str, Error> {
     input.role_session_name.as_deref().ok_or_else(|| Error::invalid("RoleSessionName is required."))
+}
+
+/// Returns the keys of an issuer that is a Kubernetes cluster of this installation. They need no request.
+async fn cluster_keys(context: &Context, issuer: &str) -> Result<Option<KeySet>, Error> {
+    let Ok(reviewer) = context.master.reviewer() else { return Ok(None) };
+
+    let keys = reviewer.issuer_keys(&context.master, issuer).await.map_err(from_operation)?;
+    Ok(keys.and_then(|keys| serde_json::from_slice(&keys).ok()))
 }
 
 /// Returns the registered provider for the `iss` claim, and its name. A final slash of the claim is optional there.

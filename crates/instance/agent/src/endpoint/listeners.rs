@@ -11,7 +11,7 @@ use barque_runtime::{ContainerId, MetadataListener, RuntimeEvent};
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -143,7 +143,8 @@ fn open(
     let listeners = listeners.collect::<io::Result<Vec<_>>>()?;
     let router = listener_router(endpoint, owner);
     Ok(async move {
-        join_all(listeners.into_iter().map(|listener| axum::serve(listener, router.clone()).into_future()))
+        let service = router.into_make_service_with_connect_info::<SocketAddr>();
+        join_all(listeners.into_iter().map(|listener| axum::serve(listener, service.clone()).into_future()))
             .await;
     })
 }

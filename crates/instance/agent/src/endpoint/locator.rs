@@ -11,11 +11,6 @@ use barque_proto::agent::v1::MetadataListenerRecord;
 use barque_runtime::METADATA_ADDR;
 use std::collections::BTreeMap;
 
-/// The services that masters serve besides ECS, by the suffixes of their SDK variables `AWS_ENDPOINT_URL_*`. The
-/// general variable would also redirect S3 and every other service that is elsewhere.
-const SERVICES: &str = "ACM APPLICATION_AUTO_SCALING AUTO_SCALING CLOUDWATCH CLOUDWATCH_EVENTS CLOUDWATCH_LOGS EC2 ECR EFS EKS \
-    ELASTIC_LOAD_BALANCING ELASTIC_LOAD_BALANCING_V2 EVENTBRIDGE IAM LAMBDA SCHEDULER SECRETS_MANAGER SERVICEDISCOVERY SSM STS";
-
 /// The issuer of a task's credentials.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Issuer {
@@ -142,7 +137,7 @@ impl EndpointLocator {
         }
 
         // A task without credentials of the masters may have its own for AWS.
-        let services = SERVICES.split_whitespace().map(|service| format!("AWS_ENDPOINT_URL_{service}"));
+        let services = barque_model::webhook::endpoint_variables();
         for name in
             services.chain(["BARQUE_AGENT_ENDPOINT".to_owned()]).filter(|_| issuer == Some(Issuer::Masters))
         {

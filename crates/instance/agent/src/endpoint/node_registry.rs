@@ -36,7 +36,8 @@ pub(super) async fn serve(listener: &ActiveListener, segments: &[&str], request:
     }
 }
 
-fn node_task(listener: &ActiveListener) -> Option<TaskId> {
+/// Returns the task of the listener, if it is a Kubernetes node.
+pub(super) fn node_task(listener: &ActiveListener) -> Option<TaskId> {
     let view = view(&listener.endpoint.views, &listener.default_caller()?.task)?;
     let definition = &view.state.definition;
     let is_node =

@@ -66,6 +66,11 @@ pub(super) async fn call(listener: &ActiveListener, request: Request) -> Respons
     if let Err(rejection) = listener.rate_limiter.admit(None, listener.endpoint.rate) {
         return rejection;
     }
+    send(listener, request).await
+}
+
+/// Forwards a request of an AWS client that has been admitted.
+pub(super) async fn send(listener: &ActiveListener, request: Request) -> Response {
     // AWS clients retry on this status.
     let unavailable = |message: String| (StatusCode::SERVICE_UNAVAILABLE, message).into_response();
     let Some(master) = listener.endpoint.master.borrow().clone() else {

@@ -4,7 +4,7 @@
 use super::caller::Caller;
 use super::document::{DocumentBuilder, Version};
 use super::state::ActiveListener;
-use super::{credentials, fault, protection, relay, runtime_api, stats, tags, webhook};
+use super::{credentials, fault, pods, protection, relay, runtime_api, stats, tags, webhook};
 use crate::engine::container_id;
 use axum::extract::{Query, Request, State};
 use axum::http::{StatusCode, Uri, header};
@@ -64,6 +64,10 @@ pub(crate) fn query_value(uri: &Uri, name: &str) -> Option<String> {
 }
 
 async fn dispatch(State(listener): State<Arc<ActiveListener>>, request: Request) -> Response {
+    if pods::is_sender(&request) {
+        return pods::serve(&listener, request).await.into_response();
+    }
+
     let uri = request.uri().clone();
     let segments: Vec<&str> = uri.path().split('/').skip(1).collect();
     let listener = &listener;

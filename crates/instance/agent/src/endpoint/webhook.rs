@@ -55,7 +55,12 @@ pub(super) async fn handle(
     }
     let limit = ContainerId { task: caller.container.task.clone(), name: format!("/{name}") };
     listener.rate_limiter.admit(Some(&limit), RATE)?;
-    let result = tokio::time::timeout(REVIEW_TIMEOUT, forward(&caller, body)).await;
+    ask_master(&caller, body).await
+}
+
+/// Returns a master's response to a review.
+pub(super) async fn ask_master(caller: &Caller, review: Bytes) -> Result<Response, Response> {
+    let result = tokio::time::timeout(REVIEW_TIMEOUT, forward(caller, review)).await;
     let result = result.unwrap_or_else(|_| Err(Status::unavailable("no Barque master responded")));
     let body = result.map_err(|error| {
         let is_refused = matches!(error.code(), Code::PermissionDenied | Code::InvalidArgument);

@@ -1,6 +1,7 @@
 //! Tests of the EKS API and its webhooks. Most do not run the leader's loop; [`settle`] records its results.
 
 mod access;
+mod addons;
 mod clusters;
 mod control_plane;
 mod logins;

@@ -53,6 +53,9 @@ pub(super) fn describe(view: &View<'_>, name: &str) -> Result<shapes::Cluster, E
         arn: Some(cluster_arn(view, name)),
         status: Some(status(&cluster)),
         health: Some(health(&cluster)),
+        identity: Some(shapes::Identity {
+            oidc: Some(shapes::Oidc { issuer: Some(cluster.issuer(&view.scope().region)) }),
+        }),
         logging: Some(logging::describe(&cluster)),
         name: Some(cluster.name),
         created_at: Some(Timestamp::from_ms(cluster.created_at_ms)),

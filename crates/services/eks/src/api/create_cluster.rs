@@ -1,10 +1,8 @@
 //! Creates clusters.
 
 use super::cluster::{cluster_arn, describe};
-use super::{
-    SERVICE_PRINCIPAL, access_entry, check_name, check_role, client_token, in_use, invalid, is_retry,
-};
-use super::{logging, network, recorded, tags, versions};
+use super::{SERVICE_PRINCIPAL, access_entry, check_name, check_role, client_token, in_use, is_retry};
+use super::{addon, logging, network, recorded, tags, versions};
 use crate::shapes::{CreateClusterRequest, CreateClusterResponse, SupportType, op};
 use crate::stored::{Cluster, Status};
 use crate::version;
@@ -104,6 +102,7 @@ impl Mutation for op::CreateCluster {
             let cluster = Cluster { uid: tx.uuid(), created_at_ms: tx.now().0, client_token, ..cluster };
             tx.put(&cluster)?;
             tags::add::<Cluster>(tx, name, input.tags.as_ref())?;
+            addon::create_defaults(tx, &cluster)?;
             if cluster.bootstrap_creator_admin {
                 access_entry::create_for_creator(tx, name, caller)?;
             }

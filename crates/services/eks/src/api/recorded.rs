@@ -3,7 +3,7 @@
 use super::invalid;
 use crate::rows::child_id;
 use crate::shapes::AuthenticationMode;
-use crate::stored::{Cluster, Nodegroup};
+use crate::stored::{Addon, Cluster, Nodegroup};
 use barque_service_kit::recorded::{Field, RecordedFields};
 use barque_service_kit::{Error, Resource};
 
@@ -33,6 +33,18 @@ pub(crate) static NODEGROUP: RecordedFields = RecordedFields {
         ("DescribeNodegroup", "nodegroup"),
         ("DeleteNodegroup", "nodegroup"),
     ],
+};
+
+pub(crate) static ADDON: RecordedFields = RecordedFields {
+    kind: Addon::KIND,
+    id: |_, addon| Some(child_id(addon["clusterName"].as_str()?, addon["addonName"].as_str()?)),
+    fields: &[
+        Field::new("addonVersion", "Barque runs its own version.").default_json(r#""v1.0.0-barque.1""#),
+        Field::new("configurationValues", "The add-on keeps its default settings."),
+        Field::new("serviceAccountRoleArn", "The add-on needs no role."),
+    ],
+    written_by: &["CreateAddon", "UpdateAddon"],
+    returned_by: &[("CreateAddon", "addon"), ("DescribeAddon", "addon"), ("DeleteAddon", "addon")],
 };
 
 /// Refuses the mode in which access entries would have to grant nothing.

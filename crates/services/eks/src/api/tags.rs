@@ -1,11 +1,12 @@
-//! Tags of clusters, node groups and access entries.
+//! Tags of clusters and their resources.
 
 use super::access_entry::{entry_arn, with_keys};
+use super::addon::addon_arn;
 use super::arn;
 use super::nodegroup::nodegroup_arn;
 use crate::rows::child_id;
 use crate::shapes::{code, op};
-use crate::stored::{AccessEntry, Cluster, Nodegroup};
+use crate::stored::{AccessEntry, Addon, Cluster, Nodegroup, PodIdentityAssociation};
 use barque_aws_protocol::protocol::shorten;
 use barque_service_kit::tags::{self, Tag, Tagged};
 use barque_service_kit::{Access, Error, Resource, Stored, Transaction, View, tag_operations};
@@ -36,6 +37,8 @@ enum Target {
     Cluster(Stored<Cluster>),
     Nodegroup(Stored<Nodegroup>),
     AccessEntry(Stored<AccessEntry>),
+    Addon(Stored<Addon>),
+    Association(Stored<PodIdentityAssociation>),
 }
 
 impl Target {
@@ -48,6 +51,13 @@ impl Target {
                 .get::<Nodegroup>(&child_id(cluster, name))?
                 .filter(|group| nodegroup_arn(view, cluster, name, &group.uid) == resource_arn)
                 .map(Self::Nodegroup),
+            ["addon", cluster, name, _] => view
+                .get::<Addon>(&child_id(cluster, name))?
+                .filter(|addon| addon_arn(view, cluster, name, &addon.uid) == resource_arn)
+                .map(Self::Addon),
+            ["podidentityassociation", cluster, id] => {
+                view.get(&child_id(cluster, id))?.map(Self::Association)
+            }
             ["access-entry", cluster, _, _, _, _] => {
                 let entries =
                     view.list::<AccessEntry>(&child_id(cluster, ""), None).collect::<Result<Vec<_>, _>>()?;
@@ -58,7 +68,7 @@ impl Target {
             }
             _ => {
                 let message = format!(
-                    "The resourceArn '{}' is not the ARN of a cluster, a node group or an access entry of this \
+                    "The resourceArn '{}' is not the ARN of a cluster or one of its resources in this \
                      account and region.",
                     shorten(resource_arn)
                 );
@@ -71,7 +81,9 @@ impl Target {
         match self {
             Self::Cluster(Stored { tags, .. })
             | Self::Nodegroup(Stored { tags, .. })
-            | Self::AccessEntry(Stored { tags, .. }) => tags,
+            | Self::AccessEntry(Stored { tags, .. })
+            | Self::Addon(Stored { tags, .. })
+            | Self::Association(Stored { tags, .. }) => tags,
         }
     }
 }
@@ -91,6 +103,8 @@ fn find(view: &View<'_>, arn: &str) -> Result<Tagged, Error> {
         Target::Cluster(cluster) => Tagged::new::<Cluster>(&cluster.id()),
         Target::Nodegroup(group) => Tagged::new::<Nodegroup>(&group.id()),
         Target::AccessEntry(entry) => Tagged::new::<AccessEntry>(&entry.id()),
+        Target::Addon(addon) => Tagged::new::<Addon>(&addon.id()),
+        Target::Association(association) => Tagged::new::<PodIdentityAssociation>(&association.id()),
     })
 }
 

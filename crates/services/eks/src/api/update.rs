@@ -1,7 +1,7 @@
 //! Records, describes and lists the updates of clusters and node groups.
 
-use super::{client_token, cluster, is_retry, nodegroup, not_found, page};
-use crate::rows::update_id;
+use super::{addon, client_token, cluster, is_retry, nodegroup, not_found, page};
+use crate::rows::{addon_subject, update_id};
 use crate::shapes::{self, ErrorCode, UpdateParamType, UpdateType, op};
 use crate::stored::{Update, UpdateStatus};
 use barque_aws_protocol::protocol::shorten;
@@ -91,29 +91,37 @@ fn describe(update: Update) -> shapes::Update {
     }
 }
 
-fn access(view: &View<'_>, cluster: &str, nodegroup: Option<&str>) -> Result<Vec<Access>, Error> {
-    Ok(vec![match nodegroup {
-        Some(name) => nodegroup::access(view, cluster, name)?,
-        None => cluster::access(view, cluster)?,
+/// The node group or the add-on that a request names. With neither, it concerns the cluster.
+type Subject<'a> = (Option<&'a String>, Option<&'a String>);
+
+fn access(view: &View<'_>, cluster: &str, subject: Subject<'_>) -> Result<Vec<Access>, Error> {
+    Ok(vec![match subject {
+        (Some(name), _) => nodegroup::access(view, cluster, name)?,
+        (None, Some(name)) => addon::access(view, cluster, name)?,
+        (None, None) => cluster::access(view, cluster)?,
     }])
 }
 
-/// Returns the prefix of the IDs of the updates of a cluster or a node group, which must exist.
-fn prefix(view: &View<'_>, cluster: &str, nodegroup: Option<&str>) -> Result<String, Error> {
-    cluster::find(view, cluster)?;
-    nodegroup.map(|name| nodegroup::find(view, cluster, name)).transpose()?;
-    Ok(update_id(cluster, nodegroup.unwrap_or_default(), ""))
+/// Returns the prefix of the IDs of a subject's updates. The subject must exist.
+fn prefix(view: &View<'_>, cluster: &str, subject: Subject<'_>) -> Result<String, Error> {
+    let subject = match subject {
+        (Some(name), _) => nodegroup::find(view, cluster, name)?.value.name,
+        (None, Some(name)) => addon_subject(&addon::find(view, cluster, name)?.name),
+        (None, None) => cluster::find(view, cluster).map(|_| String::new())?,
+    };
+    Ok(update_id(cluster, &subject, ""))
 }
 
 impl Query for op::DescribeUpdate {
-    const FIELDS: &'static [&'static str] = &["name", "nodegroupName", "updateId"];
+    const FIELDS: &'static [&'static str] = &["addonName", "name", "nodegroupName", "updateId"];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        access(view, &input.name, input.nodegroup_name.as_deref())
+        access(view, &input.name, (input.nodegroup_name.as_ref(), input.addon_name.as_ref()))
     }
 
     fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
-        let id = prefix(view, &input.name, input.nodegroup_name.as_deref())? + &input.update_id;
+        let id = prefix(view, &input.name, (input.nodegroup_name.as_ref(), input.addon_name.as_ref()))?
+            + &input.update_id;
         let missing = || not_found(format!("No update found for ID: {}.", shorten(&input.update_id)));
         let update = view.get::<Update>(&id)?.ok_or_else(missing)?;
         Ok(shapes::DescribeUpdateResponse { update: Some(describe(update.value)) })
@@ -121,14 +129,15 @@ impl Query for op::DescribeUpdate {
 }
 
 impl Query for op::ListUpdates {
-    const FIELDS: &'static [&'static str] = &["maxResults", "name", "nextToken", "nodegroupName"];
+    const FIELDS: &'static [&'static str] =
+        &["addonName", "maxResults", "name", "nextToken", "nodegroupName"];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        access(view, &input.name, input.nodegroup_name.as_deref())
+        access(view, &input.name, (input.nodegroup_name.as_ref(), input.addon_name.as_ref()))
     }
 
     fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
-        let prefix = prefix(view, &input.name, input.nodegroup_name.as_deref())?;
+        let prefix = prefix(view, &input.name, (input.nodegroup_name.as_ref(), input.addon_name.as_ref()))?;
         let page = page(&format!("updates/{prefix}"), input.next_token.as_ref(), input.max_results)?;
         let (ids, next_token) = page.collect(view.list::<Update>(&prefix, page.after()), |update| {
             Ok(Some(update.update_id.clone()))

@@ -30,7 +30,7 @@ const API_SERVER_FLAGS: &str = "
     --encryption-provider-config=@encryption.json
     --kubelet-client-certificate=@kubelet-client.pem --kubelet-client-key=@kubelet-client.pem
     --kubelet-certificate-authority=@ca.crt --kubelet-preferred-address-types=InternalIP
-    --service-account-issuer=https://kubernetes.default.svc.cluster.local
+    --feature-gates=MutatingAdmissionPolicy=true
     --service-account-key-file=@service-account.pub --service-account-signing-key-file=@service-account.key
     --proxy-client-cert-file=@front-proxy-client.pem --proxy-client-key-file=@front-proxy-client.pem
     --requestheader-client-ca-file=@front-proxy-ca.crt --requestheader-allowed-names=front-proxy-client
@@ -118,6 +118,10 @@ pub(super) fn api_server(context: &ClusterContext, zone: usize, etcd: &Member) -
         format!("--etcd-servers={}", row.member_url(etcd, ETCD_CLIENT_PORT)),
         format!("--secure-port={API_SERVER_PORT}"),
         format!("--service-cluster-ip-range={}", context.cluster.service_ipv4_cidr),
+        // The first issuer signs, and tokens of the others are still accepted.
+        format!("--service-account-issuer={}", context.cluster.issuer(&context.master.scope().region)),
+        "--service-account-issuer=https://kubernetes.default.svc.cluster.local".to_owned(),
+        format!("--runtime-config={}", admission_policy_apis(version)),
     ];
     let flags = [API_SERVER_FLAGS, if context.cluster.logs("audit") { AUDIT_FLAGS } else { "" }].concat();
     let api_server = json!({
@@ -142,6 +146,12 @@ pub(super) fn api_server(context: &ClusterContext, zone: usize, etcd: &Member) -
             with(program("kube-scheduler", SCHEDULER_FLAGS, Vec::new()), &secondary),
         ],
     })
+}
+
+/// Returns the APIs that mutating admission policies need. Barque writes the alpha version, which is also the stored one.
+fn admission_policy_apis(version: &str) -> String {
+    let versions: &[&str] = if version == "1.33" { &["v1alpha1"] } else { &["v1alpha1", "v1beta1"] };
+    Vec::from_iter(versions.iter().map(|it| format!("admissionregistration.k8s.io/{it}=true"))).join(",")
 }
 
 /// Returns the definition of an etcd member.

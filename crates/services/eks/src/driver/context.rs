@@ -5,7 +5,6 @@ use crate::stored::{Cluster, ControlPlane, Status};
 use crate::{control_plane, kubernetes, settings};
 use barque_context::{Caller, Consistency, MasterContext, OperationError, managed};
 use barque_model::managed::SECRET_PREFIX;
-use barque_model::{HealthStatus, TaskStatus};
 use barque_service_kit::{Services, StoreError, read};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -81,20 +80,8 @@ impl ClusterContext {
         Ok(Box::pin(self.services.invoke(&self.master, &managed::requester(), action, input)).await?)
     }
 
-    /// Returns a client that prefers the API servers that are healthy targets of the load balancer.
     pub(crate) fn kubernetes(&self) -> kubernetes::Client {
-        let mut servers = self.master.replica().with_state(|state| {
-            let zones = 0..self.control_plane.zones.len();
-            let keys = zones.filter_map(|zone| self.service_key(&self.control_plane.api_service(zone)));
-            let tasks = keys.flat_map(|key| Vec::from_iter(state.live_tasks_of_service(&key).cloned()));
-            Vec::from_iter(tasks.filter(|task| {
-                task.last_status == TaskStatus::Running
-                    && !task.is_terminating()
-                    && state.instance_of(task).is_some_and(|instance| instance.connected)
-            }))
-        });
-        servers.sort_by_key(|task| task.target_status() != Some(HealthStatus::Healthy));
-        kubernetes::Client::new(self.master.clone(), Arc::clone(&self.pki), servers)
+        kubernetes::Client::new(&self.master, &self.control_plane, Arc::clone(&self.pki))
     }
 
     /// Returns the ECS cluster that hosts the tasks.

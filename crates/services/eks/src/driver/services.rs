@@ -1,6 +1,7 @@
 //! Registers and removes the task definitions and ECS services of a cluster.
 
 use super::{ClusterContext, DriverError, Progress};
+use crate::stored::ControlPlane;
 use barque_model::id::ServiceKey;
 use barque_model::{ClusterName, Family, ServiceName, ServiceStatus, TaskDefinition, TaskDefinitionStatus};
 use serde_json::{Value, json};
@@ -19,13 +20,20 @@ pub(crate) fn registered_digest(definition: &TaskDefinition) -> Option<&str> {
     definition.spec.containers.first()?.docker_labels.get(DIGEST_LABEL).map(String::as_str)
 }
 
-impl ClusterContext {
+impl ControlPlane {
     /// Returns the key of an ECS service, unless a name is invalid.
     pub(crate) fn service_key(&self, name: &str) -> Option<ServiceKey> {
         Some(ServiceKey {
-            cluster: ClusterName::new(self.ecs_cluster()).ok()?,
+            cluster: ClusterName::new(&self.ecs_cluster).ok()?,
             name: ServiceName::new(name).ok()?,
         })
+    }
+}
+
+impl ClusterContext {
+    /// See [`ControlPlane::service_key`].
+    pub(crate) fn service_key(&self, name: &str) -> Option<ServiceKey> {
+        self.control_plane.service_key(name)
     }
 
     /// Registers a task definition unless the latest revision of its family has the same input. Returns

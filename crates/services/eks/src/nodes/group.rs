@@ -6,7 +6,7 @@ use super::plan::{Drain, Goal, Host, Node, Operation, Outcome, Plan, UPDATE_TIME
 use super::{health, identity, launch, metadata, sweep};
 use crate::driver::{ClusterContext, DriverError, Progress, image_issue};
 use crate::kubernetes::Client;
-use crate::rows::update_id;
+use crate::rows::{children, update_id};
 use crate::stored::{Issue, Nodegroup, Status, Update};
 use barque_context::Consistency;
 use barque_model::Timestamp;
@@ -269,7 +269,7 @@ impl Round<'_> {
 
     /// Returns the nodes without a group that have PersistentVolumes, and that this group can run.
     fn adoptable(&self, view: &View<'_>) -> Result<Vec<String>, StoreError> {
-        let groups = super::groups(view, &self.row.cluster)?;
+        let groups = children::<Nodegroup>(view, &self.row.cluster)?;
         let subnets = Vec::from_iter(
             self.row.subnet_ids.iter().filter_map(|id| view.network().subnet(id.parse().ok()?)),
         );

@@ -1,6 +1,7 @@
 //! The task definition of a node, and the start of its task.
 
-use super::{addons, identity, metadata};
+use super::{identity, metadata};
+use crate::addons;
 use crate::driver::{ClusterContext, DriverError, Failure, explain};
 use crate::instance_type;
 use crate::stored::{Issue, Nodegroup};
@@ -105,7 +106,6 @@ fn definition(
         ("NODE_TAINTS", Value::from(metadata::taints(group)).to_string()),
         ("NODE_VCPUS", size.vcpus.to_string()),
         ("REGISTRY_HOSTS", format!("{} {aws_registry}", context.master.registry_address()).trim().to_owned()),
-        ("RUN_KUBE_PROXY", context.cluster.bootstrap_addons.to_string()),
     ];
     let environment = environment.map(|(name, value)| json!({"name": name, "value": value}));
     let files =

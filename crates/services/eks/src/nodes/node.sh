@@ -1,12 +1,13 @@
 #!/bin/bash
 # The entry point of a Kubernetes node: prepares the container, then supervises containerd, the kubelet and kube-proxy.
 #
-# The task definition provides NODE_VCPUS, NODE_MEMORY_MIB, NODE_LABELS, NODE_TAINTS (JSON), CLUSTER_DNS,
-# REGISTRY_HOSTS and RUN_KUBE_PROXY. The files in $FILES are specific to the task.
+# The task definition provides NODE_VCPUS, NODE_MEMORY_MIB, NODE_LABELS, NODE_TAINTS (JSON), CLUSTER_DNS and
+# REGISTRY_HOSTS. The files in $FILES are specific to the task.
 set -euo pipefail
 
 readonly FILES=/etc/barque CONFIG=/run/barque PKI=/run/kubelet/pki DISK=/var/lib/barque
-readonly AGENT=169.254.170.2 POD_RANGE=100.64.0.0/10
+readonly POD_ENDPOINT=169.254.170.23 POD_ENDPOINT_PORT=2703
+readonly AGENT=169.254.170.2 AGENT_PORT=51679 POD_RANGE=100.64.0.0/10
 # Sets NODE_NAME, NODE_ADDRESS, POD_PREFIX, VPC_RANGE, TASK_ID and API_SERVER.
 . "$FILES/identity"
 NODE_ZONE=$(busybox wget -q -O - "$ECS_CONTAINER_METADATA_URI_V4/task" | sed -n 's/.*"AvailabilityZone":"\([^"]*\)".*/\1/p')
@@ -61,6 +62,7 @@ prepare_cgroups() {
 }
 
 prepare_network() {
+    local chain
     echo 1 >/proc/sys/net/ipv4/ip_forward
     # A pod cannot send from the address of another pod. The kernel applies the greater of an interface's value and
     # that of `all`, which is inherited from the machine, where it may be 2 (loose).
@@ -73,6 +75,12 @@ prepare_network() {
     iptables -t nat -A POSTROUTING -s "$POD_PREFIX" ! -d "$POD_RANGE" -o eth0 -j POD-EGRESS
     # Pods may use the agent's DNS server, but not the endpoints that act as the node.
     iptables -t raw -A PREROUTING ! -i lo -d "$AGENT" -p tcp ! --dport 53 -j DROP
+    # Their own endpoint is relayed from its address, by which the agent distinguishes them from the node. It does not
+    # listen on port 80, which a pod on the host network may need.
+    ip address add "$POD_ENDPOINT/32" dev lo
+    for chain in PREROUTING OUTPUT; do
+        iptables -t nat -A "$chain" -d "$POD_ENDPOINT" -p tcp --dport 80 -j DNAT --to-destination ":$POD_ENDPOINT_PORT"
+    done
 
     mkdir -p /etc/cni/net.d
     cat >/etc/cni/net.d/10-barque.conflist <<JSON
@@ -196,8 +204,9 @@ supervise kubelet --config="$CONFIG/kubelet.yaml" --kubeconfig="$CONFIG/kubeconf
     --hostname-override="$NODE_NAME" --node-ip="$NODE_ADDRESS" \
     --node-labels="$NODE_LABELS,topology.kubernetes.io/zone=$NODE_ZONE" \
     --image-credential-provider-config="$CONFIG/credential-providers.yaml" --image-credential-provider-bin-dir="$CONFIG/bin" &
-if [ "$RUN_KUBE_PROXY" = true ]; then
-    supervise kube-proxy --kubeconfig="$CONFIG/kubeconfig" --hostname-override="$NODE_NAME" \
-        --cluster-cidr="$POD_RANGE" --conntrack-max-per-core=0 --oom-score-adj=0 &
-fi
+# Without its add-on, kube-proxy has no permission to read Services, and changes no rules.
+supervise kube-proxy --kubeconfig="$CONFIG/kubeconfig" --hostname-override="$NODE_NAME" \
+    --cluster-cidr="$POD_RANGE" --conntrack-max-per-core=0 --oom-score-adj=0 &
+supervise socat -T 300 "TCP-LISTEN:$POD_ENDPOINT_PORT,bind=$POD_ENDPOINT,reuseaddr,fork,max-children=500,backlog=128" \
+    "TCP:$AGENT:$AGENT_PORT,bind=$POD_ENDPOINT" &
 wait
