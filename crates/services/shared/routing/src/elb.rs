@@ -4,6 +4,7 @@
 //! each of its listeners has a default rule that forwards to a target group of its own.
 
 pub mod attribute;
+pub mod ssl_policy;
 
 mod arn;
 mod exposure;
