@@ -1,67 +1,74 @@
-//! Gives each Kubernetes Service of type LoadBalancer a Network Load Balancer, whose targets are the nodes.
+//! Gives each Kubernetes Service of type LoadBalancer a Network Load Balancer, and each Ingress of the class `alb` an
+//! Application Load Balancer.
 //!
 //! ```text
-//! client --> listener (port) --> node (nodePort) --> kube-proxy --> pod
+//! Service, Ingress --> specification --> rows of ELB <-- targets <-- Nodes, EndpointSlices
 //! ```
 //!
-//! A row owns the resources of each Service. It is written in the same transaction as they are, and deleted after
-//! them and after the Service's finalizer. Nothing is therefore left behind if a user removes the finalizer, or if
-//! the cluster is deleted while its API is down.
+//! A row owns the resources of each load balancer. It is written in the same transaction as they are, and deleted after
+//! them and after a Service's finalizer. Nothing is therefore left behind if a user removes the finalizer, or if the
+//! cluster is deleted while its API is down.
 
+mod annotations;
 mod authorization;
+mod certificates;
+mod ingress;
 mod objects;
 mod pass;
 mod plan;
 mod report;
 mod resources;
 mod security_groups;
-mod settings;
+mod service;
+mod spec;
+mod targets;
 #[cfg(test)]
 mod tests;
 
 use crate::driver::{ClusterContext, DriverError, Progress};
-use crate::kubernetes::Client;
-use crate::rows::child_id;
+use crate::rows::children;
 use crate::stored::ServiceLoadBalancer;
 use barque_context::Consistency;
 use barque_model::{Invalid, SecurityGroupId, VpcId};
 use barque_routing::elb::Zone;
-use barque_service_kit::{StoreError, read};
-use objects::List;
+use barque_service_kit::read;
+use certificates::Certificates;
+use objects::Objects;
 use pass::Pass;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
+use spec::Environment;
 use std::collections::BTreeMap;
+use targets::Targets;
 
-/// The number of Services that one pass may change. The others wait for the next pass.
+/// The number of load balancers that one pass may change. The others wait for the next pass.
 const CHANGES_MAX: usize = 50;
 
-/// Runs one pass. A Service that fails does not hold up the others.
+/// Runs one pass. An object that fails does not hold up the others.
 pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, DriverError> {
-    let prefix = child_id(&context.cluster.name, "");
-    let rows: Vec<ServiceLoadBalancer> = read(&context.master, Consistency::Linearizable, |view| {
-        view.list(&prefix, None).map(|row| row.map(|row| row.value)).collect::<Result<_, StoreError>>()
-    })
-    .await?;
+    let master = &context.master;
+    let rows = read(master, Consistency::Linearizable, |view| {
+        children::<ServiceLoadBalancer>(view, &context.cluster.name)
+    });
+    let rows = rows.await?;
+
     let client = context.kubernetes();
-    let services = match context.is_deleting() {
-        true => Vec::new(),
-        false => list(&client, "/api/v1/services?fieldSelector=spec.type%3DLoadBalancer").await?,
-    };
-    let steps = plan::plan(&services, &rows);
-    if steps.is_empty() {
+    let objects = if context.is_deleting() { Objects::default() } else { Objects::list(&client).await? };
+    if rows.is_empty() && objects.services.is_empty() && objects.ingresses.is_empty() {
         return Ok(Progress::Idle);
     }
-    let nodes = if services.is_empty() { Vec::new() } else { list(&client, "/api/v1/nodes").await? };
+
     let network = ClusterNetwork::of(context)?;
-    let pass = Pass { context, client, network, targets: plan::targets(&nodes) };
+    let certificates = read(master, Consistency::Stale, Certificates::load).await?;
+    let requests = plan::requests(&objects, &Environment { network: &network, certificates: &certificates });
+    let targets = if requests.is_empty() { Targets::default() } else { Targets::list(&client).await? };
+
+    let pass = Pass { context, client, network, targets };
     let mut changes = 0;
     let mut failure = None;
-    for step in steps {
+    for step in plan::plan(&objects, &requests, &rows) {
         match pass.execute(step).await {
             Ok(Progress::Idle) => continue,
             Ok(Progress::Busy) => {}
-            // The Service has changed since it was listed.
+            // The object has changed since it was listed.
             Err(DriverError::Request(error)) if matches!(error.status(), Some(404 | 409)) => {}
             Err(error) => failure = Some(error),
         }
@@ -73,36 +80,38 @@ pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, Driv
     failure.map_or(Ok(if changes == 0 { Progress::Idle } else { Progress::Busy }), Err)
 }
 
-async fn list<T: DeserializeOwned>(client: &Client, path: &str) -> Result<Vec<T>, DriverError> {
-    Ok(decode::<List<T>>(client.get(path).await?)?.items)
-}
-
-fn decode<T: DeserializeOwned>(value: Value) -> Result<T, DriverError> {
-    serde_json::from_value(value)
-        .map_err(|error| DriverError::Unexpected(format!("failed to decode a Kubernetes object: {error}")))
-}
-
 /// Where the load balancers of a cluster are.
 struct ClusterNetwork {
     vpc: VpcId,
     /// The cluster security group, which the nodes are in.
     group: SecurityGroupId,
-    /// The first of the cluster's subnets in each zone.
-    zones: Vec<Zone>,
+    /// The cluster's subnets.
+    default_subnets: Vec<String>,
+    /// The zone of each subnet of the VPC.
+    subnet_zones: BTreeMap<String, String>,
 }
 
 impl ClusterNetwork {
     fn of(context: &ClusterContext) -> Result<Self, DriverError> {
         let invalid = |error: Invalid| DriverError::Unexpected(error.to_string());
-        let zones: BTreeMap<_, _> = context.master.replica().with_state(|state| {
-            let ids = context.cluster.subnet_ids.iter().rev();
-            let subnets = ids.filter_map(|id| state.network().subnet(id.parse().ok()?));
-            subnets.map(|subnet| (subnet.zone.clone(), subnet.id.to_string())).collect()
+        let vpc = context.cluster.vpc_id.parse().map_err(invalid)?;
+
+        let subnet_zones = context.master.replica().with_state(|state| {
+            let subnets = state.network().all_subnets().filter(|subnet| subnet.vpc == vpc);
+            subnets.map(|subnet| (subnet.id.to_string(), subnet.zone.clone())).collect()
         });
         Ok(Self {
-            vpc: context.cluster.vpc_id.parse().map_err(invalid)?,
+            vpc,
             group: context.security_group().parse().map_err(invalid)?,
-            zones: zones.into_iter().map(|(name, subnet)| Zone { name, subnet }).collect(),
+            default_subnets: context.cluster.subnet_ids.clone(),
+            subnet_zones,
         })
+    }
+
+    /// Returns the first of `subnets` in each zone, and skips those that do not exist.
+    fn zones(&self, subnets: &[String]) -> Vec<Zone> {
+        let located =
+            subnets.iter().rev().filter_map(|id| Some((self.subnet_zones.get(id)?.clone(), id.clone())));
+        BTreeMap::from_iter(located).into_iter().map(|(name, subnet)| Zone { name, subnet }).collect()
     }
 }

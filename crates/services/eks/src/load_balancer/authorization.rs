@@ -1,5 +1,6 @@
 //! Checks that the cluster's role may create a load balancer. As on AWS, Kubernetes users act through that role.
 
+use super::spec::Spec;
 use super::{ClusterNetwork, security_groups};
 use crate::driver::{ClusterContext, DriverError};
 use crate::stored::ServiceLoadBalancer;
@@ -8,11 +9,12 @@ use std::collections::BTreeMap;
 
 const SERVICE_PRINCIPAL: &str = "eks.amazonaws.com";
 
-/// Authorizes the settings of `owner`. Updating targets and deleting resources need no permission.
+/// Authorizes the settings `spec` of `owner`. Updating targets and deleting resources need no permission.
 pub(super) async fn check(
     context: &ClusterContext,
     network: &ClusterNetwork,
     owner: &ServiceLoadBalancer,
+    spec: &Spec,
 ) -> Result<(), DriverError> {
     let master = &context.master;
     let cluster = &context.cluster;
@@ -21,10 +23,9 @@ pub(super) async fn check(
     let requester = master.assume_service_role(SERVICE_PRINCIPAL, &cluster.role_arn, &source)?;
     let authorizer = Authorizer::load(master, &requester).await?;
 
-    let subnets = network.zones.iter().map(|zone| zone.subnet.clone()).collect();
+    let subnets = spec.balancer.zones.iter().map(|zone| zone.subnet.clone()).collect();
     let group = security_groups::id(network, owner);
-    let is_internal = owner.settings.as_ref().is_some_and(|settings| settings.is_internal);
-    let scheme = if is_internal { "internal" } else { "internet-facing" };
+    let scheme = if spec.balancer.is_internal { "internal" } else { "internet-facing" };
     let keys = [
         ("Scheme", ConditionValue::One(scheme.into())),
         ("Subnet", ConditionValue::Many(subnets)),
@@ -32,7 +33,8 @@ pub(super) async fn check(
     ];
     let mut keys = BTreeMap::from(keys.map(|(key, value)| (format!("elasticloadbalancing:{key}"), value)));
 
-    let balancer = scope.arn("elasticloadbalancing", format!("loadbalancer/net/{}/*", owner.name()));
+    let balancer =
+        scope.arn("elasticloadbalancing", format!("loadbalancer/{}/{}/*", owner.type_name(), owner.name()));
     let targets =
         scope.arn("elasticloadbalancing", format!("targetgroup/{}/*", owner.target_group_name("*")));
     let group = scope.arn("ec2", format!("security-group/{group}"));

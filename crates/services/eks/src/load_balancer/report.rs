@@ -1,81 +1,114 @@
-//! Reports the state of a Service's load balancer in the Service's status and in events.
-//!
-//! An event accompanies each change of the condition, so the controller needs no memory of what it has reported.
+//! Reports the state of a load balancer in the status of its objects, and in events.
 
-use super::objects::{FINALIZER, Service};
+use super::objects::{FINALIZER, Ingress, Service};
+use super::plan::{Request, Source};
 use crate::driver::{DriverError, Progress};
-use crate::kubernetes::Client;
-use barque_model::Timestamp;
+use crate::kubernetes::{Client, Event};
 use serde_json::{Value, json};
 
 const CONDITION: &str = "LoadBalancerReady";
-/// Kubernetes limits the message of an event to 1 KiB.
-const MESSAGE_LENGTH_MAX: usize = 900;
 
-/// The state of a Service's load balancer.
+/// The state of a load balancer.
 #[derive(Debug)]
 pub(super) enum Outcome {
     /// It serves all ports under this DNS name.
     Ready(String),
     /// It has no node yet, for this reason.
     Provisioning(String),
-    /// It does not match the Service, for this reason.
+    /// It does not match its objects, for this reason.
     Failed(String),
 }
 
-/// Returns the change to a Service's status and the corresponding event, or `None` if the status is current.
-pub(super) fn changes(service: &Service, outcome: &Outcome, now: Timestamp) -> Option<(Value, Value)> {
-    let (status, kind, reason, message) = match outcome {
-        Outcome::Ready(name) => {
-            ("True", "Normal", "EnsuredLoadBalancer", format!("The load balancer is {name}."))
+impl Outcome {
+    fn event(&self) -> Event {
+        match self {
+            Self::Ready(name) => {
+                Event::normal("EnsuredLoadBalancer", format!("The load balancer is {name}."))
+            }
+            Self::Provisioning(reason) => Event::normal("EnsuringLoadBalancer", reason),
+            Self::Failed(cause) => Event::warning("SyncLoadBalancerFailed", cause),
         }
-        Outcome::Provisioning(reason) => ("False", "Normal", "EnsuringLoadBalancer", reason.clone()),
-        Outcome::Failed(cause) => ("False", "Warning", "SyncLoadBalancerFailed", cause.clone()),
-    };
-    let message: String = message.chars().take(MESSAGE_LENGTH_MAX).collect();
-    let hostname = if let Outcome::Ready(name) = outcome { Some(name) } else { None };
-    let current = conditions(service).find(|condition| condition["type"] == CONDITION);
-    if current.is_some_and(|it| it["reason"] == reason && it["message"] == message)
-        && hostname
-            .is_none_or(|name| service.status["loadBalancer"]["ingress"] == json!([{"hostname": name}]))
-    {
-        return None;
     }
-    let time = jiff::Timestamp::from_second((now.0 / 1000).cast_signed()).unwrap_or_default().to_string();
-    let condition = json!({"type": CONDITION, "status": status, "reason": reason, "message": message, "lastTransitionTime": time});
-    let mut status = json!({"conditions": other_conditions(service).chain([&condition]).collect::<Vec<_>>()});
-    if let Some(name) = hostname {
-        status["loadBalancer"] = json!({"ingress": [{"hostname": name}]});
+
+    /// Returns the member `loadBalancer` for an object's status, if that needs to change.
+    fn address(&self, status: &Value) -> Option<Value> {
+        let Self::Ready(name) = self else { return None };
+        Some(json!({"ingress": [{"hostname": name}]})).filter(|it| *it != status["loadBalancer"])
     }
-    let metadata = &service.metadata;
-    let event = json!({
-        "metadata": {"generateName": format!("{}.", metadata.name)},
-        "involvedObject": {
-            "apiVersion": "v1", "kind": "Service",
-            "namespace": metadata.namespace, "name": metadata.name, "uid": metadata.uid,
-        },
-        "source": {"component": "barque-service-controller"},
-        "type": kind, "reason": reason, "message": message,
-        "count": 1, "firstTimestamp": time, "lastTimestamp": time,
-    });
-    Some((status, event))
 }
 
-/// Brings the status up to date. Returns `Busy` if it has changed.
+/// Brings the objects of a request up to date. Returns `Busy` if one has changed.
 pub(super) async fn publish(
     client: &Client,
-    service: &Service,
+    request: &Request<'_>,
     outcome: &Outcome,
-    now: Timestamp,
 ) -> Result<Progress, DriverError> {
-    let Some((status, event)) = changes(service, outcome, now) else { return Ok(Progress::Idle) };
-    patch_status(client, service, status).await?;
-    // A namespace that is being deleted accepts no events.
-    let path = format!("/api/v1/namespaces/{}/events", service.metadata.namespace);
-    if let Err(error) = client.post(&path, &event).await {
-        tracing::debug!(%error, service = service.path(), "failed to record an event");
+    let mut progress = Progress::Idle;
+    let mut references = Vec::new();
+
+    match &request.source {
+        Source::Service(service) => {
+            references.push(service.metadata.reference("v1", "Service"));
+            if let Some(status) = service_status(service, outcome, &client.timestamp()) {
+                patch_status(client, service, status).await?;
+                progress = Progress::Busy;
+            }
+        }
+        Source::Ingresses(members) => {
+            for ingress in members {
+                references.push(ingress.metadata.reference("networking.k8s.io/v1", "Ingress"));
+                progress = progress.and(publish_address(client, ingress, outcome).await?);
+            }
+        }
     }
+
+    // An Ingress has no condition that would keep a failure, so its event is renewed when it expires.
+    let is_news =
+        progress == Progress::Busy || request.identity.is_ingress && !matches!(outcome, Outcome::Ready(_));
+    let warnings = request.spec.iter().flat_map(|spec| &spec.warnings);
+    let events = Vec::from_iter(
+        warnings.map(|it| Event::warning("SettingIgnored", it)).chain(is_news.then(|| outcome.event())),
+    );
+    for reference in &references {
+        for event in &events {
+            client.record(reference, event).await;
+        }
+    }
+    Ok(progress)
+}
+
+async fn publish_address(
+    client: &Client,
+    ingress: &Ingress,
+    outcome: &Outcome,
+) -> Result<Progress, DriverError> {
+    let Some(address) = outcome.address(&ingress.status) else { return Ok(Progress::Idle) };
+
+    let metadata = &ingress.metadata;
+    let path = format!(
+        "/apis/networking.k8s.io/v1/namespaces/{}/ingresses/{}/status",
+        metadata.namespace, metadata.name
+    );
+    client.patch(&path, &json!({"status": {"loadBalancer": address}})).await?;
     Ok(Progress::Busy)
+}
+
+/// Returns the change to a Service's status, or `None` if the status is current.
+pub(super) fn service_status(service: &Service, outcome: &Outcome, time: &str) -> Option<Value> {
+    let Event { reason, message, .. } = outcome.event();
+    let address = outcome.address(&service.status);
+    let current = conditions(service).find(|condition| condition["type"] == CONDITION);
+    if address.is_none() && current.is_some_and(|it| it["reason"] == reason && it["message"] == message) {
+        return None;
+    }
+
+    let status = if matches!(outcome, Outcome::Ready(_)) { "True" } else { "False" };
+    let condition = json!({"type": CONDITION, "status": status, "reason": reason, "message": message, "lastTransitionTime": time});
+    let mut status = json!({"conditions": other_conditions(service).chain([&condition]).collect::<Vec<_>>()});
+    if let Some(address) = address {
+        status["loadBalancer"] = address;
+    }
+    Some(status)
 }
 
 pub(super) async fn add_finalizer(client: &Client, service: &Service) -> Result<(), DriverError> {

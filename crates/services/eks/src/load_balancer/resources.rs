@@ -1,22 +1,32 @@
-//! Writes the rows of a Service's load balancer. All functions are idempotent.
+//! Writes the rows of a load balancer. All functions are idempotent.
 //!
 //! Every ID contains the random suffix of the owning row, so no name that a Kubernetes user chooses can denote
-//! someone else's resource. Changes through the ELB API are reverted, except for tags and unrelated attributes.
+//! someone else's resource. Changes through the ELB API are reverted, except for further tags.
 
+use super::pass::ChangeError;
+use super::spec::Spec;
+use super::targets::Targets;
 use super::{ClusterNetwork, security_groups};
 use crate::rows::child_id;
-use crate::stored::{Cluster, LoadBalancerPort, LoadBalancerSettings, ServiceLoadBalancer};
+use crate::stored::{Cluster, ServiceLoadBalancer};
 use barque_model::Tag;
 use barque_routing::elb::{
-    Action, Exposure, Forward, HealthCheck, Listener, ListenerChange, LoadBalancer, LoadBalancerType,
-    Protocol, Rule, Target, TargetGroup, TargetType, WeightedGroup, attribute,
+    Action, Exposure, Listener, ListenerChange, LoadBalancer, Rule, TargetGroup, TargetType,
 };
 use barque_service_kit::{Reference, Resource, StoreError, StoreRejection, Stored, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
 
-/// The port on which kube-proxy reports its health.
-pub(super) const KUBE_PROXY_PORT: u16 = 10_256;
+/// The target groups of a load balancer have equal shares of this number, with which its changes fit into one
+/// transaction.
+const TARGETS_MAX: usize = 4000;
+
+/// How the settings of a load balancer differ from those that were last applied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    None,
+    Settings,
+    Scheme,
+}
 
 impl Resource for ServiceLoadBalancer {
     const KIND: &'static str = "eks:service-load-balancer";
@@ -44,43 +54,91 @@ impl ServiceLoadBalancer {
         message.replace(&self.suffix, "*").replace(&format!("{:.10}", self.suffix), "*")
     }
 
-    fn load_balancer_id(&self) -> String {
-        format!("net/{}/{}", self.name(), self.suffix)
+    /// Returns the type of the load balancer, as its ARN has it.
+    pub(super) const fn type_name(&self) -> &'static str {
+        if self.is_ingress { "app" } else { "net" }
     }
 
-    /// Returns the name of a port's target group. With an empty `port`, it is the prefix of all of them.
-    pub(super) fn target_group_name(&self, port: impl std::fmt::Display) -> String {
-        format!("k8s-{:.10}-{port}", self.suffix)
+    fn load_balancer_id(&self) -> String {
+        format!("{}/{}/{}", self.type_name(), self.name(), self.suffix)
+    }
+
+    fn target_group_id(&self, key: &str) -> String {
+        format!("{}/{}", self.target_group_name(key), self.suffix)
+    }
+
+    /// Returns the name of a target group. With an empty `key`, it is the prefix of all of them.
+    pub(super) fn target_group_name(&self, key: &str) -> String {
+        format!("k8s-{:.10}-{key}", self.suffix)
     }
 }
 
-/// Stores `owner`, and makes its resources match its settings. Returns the load balancer.
+/// Stores `owner` with the settings `spec`, and makes its resources match them. Returns the load balancer.
 pub(super) fn apply(
     tx: &mut Transaction<'_>,
     network: &ClusterNetwork,
     owner: &ServiceLoadBalancer,
-    nodes: &BTreeSet<Ipv4Addr>,
-) -> Result<LoadBalancer, StoreError> {
-    let settings = owner.settings.clone().unwrap_or_default();
-    // A transaction whose outcome was unknown may have created other resources for the same Service.
+    spec: &Spec,
+    targets: &Targets,
+) -> Result<LoadBalancer, ChangeError> {
+    // A transaction whose outcome was unknown may have created other resources for the same object.
     if tx.get::<ServiceLoadBalancer>(&owner.id())?.is_some_and(|other| other.suffix != owner.suffix) {
-        return Err(StoreRejection::Conflict.into());
+        return Err(StoreError::from(StoreRejection::Conflict).into());
     }
+    let settings_sha256 = spec.sha256();
+    let is_changed = owner.settings_sha256 != settings_sha256;
+    let change = match (is_changed, owner.is_internal == spec.balancer.is_internal) {
+        (false, _) => Change::None,
+        (true, false) if !owner.settings_sha256.is_empty() => Change::Scheme,
+        (true, _) => Change::Settings,
+    };
+    let backends = spec.groups.iter().map(|(key, (_, backend))| (key.clone(), backend.clone())).collect();
+    let owner = &ServiceLoadBalancer {
+        is_internal: spec.balancer.is_internal,
+        settings_sha256,
+        backends,
+        ..owner.clone()
+    };
     tx.put(owner)?;
-    let balancer = put_load_balancer(tx, network, owner, &settings)?;
-    let mut listeners = BTreeSet::new();
-    let mut groups = BTreeSet::new();
-    for port in &settings.ports {
-        let group = put_target_group(tx, network, owner, &settings, port)?;
-        put_targets(tx, &group, nodes)?;
-        listeners.insert(put_listener(tx, &balancer, port, &group)?);
-        groups.insert(group.id());
+
+    let balancer = put_load_balancer(tx, network, owner, spec)?;
+    for (key, (group, _)) in &spec.groups {
+        let name = owner.target_group_name(key);
+        let vpc = network.vpc.to_string();
+        tx.put(&TargetGroup {
+            name,
+            suffix: owner.suffix.clone(),
+            target_type: TargetType::Ip.into(),
+            vpc,
+            ..group.clone()
+        })?;
     }
-    for listener in balancer.listeners(tx)?.iter().filter(|it| !listeners.contains(&it.id())) {
-        tx.delete::<Listener>(&listener.id())?;
+    register_targets(tx, owner, targets)?;
+
+    for listener in balancer.listeners(tx)? {
+        if !spec.listeners.contains_key(&listener.port) || listener.suffix != listener_suffix(listener.port) {
+            tx.delete::<Listener>(&listener.id())?;
+        }
     }
-    delete_target_groups(tx, owner, &groups)?;
+    for (listener, rules) in spec.listeners.values() {
+        put_listener(tx, owner, (listener, rules), change)?;
+    }
+
+    delete_target_groups(tx, owner, &spec.groups.keys().map(|key| owner.target_group_id(key)).collect())?;
     Ok(balancer)
+}
+
+/// Makes the targets of the owner's backends follow the cluster.
+pub(super) fn register_targets(
+    tx: &mut Transaction<'_>,
+    owner: &ServiceLoadBalancer,
+    targets: &Targets,
+) -> Result<(), StoreError> {
+    for (key, backend) in &owner.backends {
+        let Some(group) = tx.get::<TargetGroup>(&owner.target_group_id(key))? else { continue };
+        targets.register(tx, &group, backend, TARGETS_MAX / owner.backends.len())?;
+    }
+    Ok(())
 }
 
 /// Deletes all resources but the security group, which the load balancer's interfaces use for a moment longer.
@@ -98,157 +156,100 @@ fn put_load_balancer(
     tx: &mut Transaction<'_>,
     network: &ClusterNetwork,
     owner: &ServiceLoadBalancer,
-    settings: &LoadBalancerSettings,
+    spec: &Spec,
 ) -> Result<LoadBalancer, StoreError> {
     let id = owner.load_balancer_id();
-    let name = owner.name();
-    let existing = tx.get::<LoadBalancer>(&id)?.map(|stored| stored.value);
-    let is_new = existing.is_none();
-    let mut balancer = existing.unwrap_or_else(|| {
-        let prefix = if settings.is_internal { "internal-" } else { "" };
+    let existing = tx.get::<LoadBalancer>(&id)?;
+    let old_tags = existing.as_ref().map(|stored| stored.tags.clone());
+
+    let mut balancer = existing.map(|stored| stored.value).unwrap_or_else(|| {
+        let name = owner.name();
+        let prefix = if owner.is_internal { "internal-" } else { "" };
         let digits = tx.random_string(b"0123456789", 10);
         LoadBalancer {
             dns_name: format!("{prefix}{name}-{digits}.elb.{}", tx.load_balancer_domain())
                 .to_ascii_lowercase(),
             name,
             suffix: owner.suffix.clone(),
-            r#type: LoadBalancerType::Network.into(),
-            is_internal: settings.is_internal,
             vpc: network.vpc.to_string(),
             created_at_ms: tx.now().0,
-            ..LoadBalancer::default()
+            ..spec.balancer.clone()
         }
     });
-    balancer.zones.clone_from(&network.zones);
-    balancer.security_groups = vec![security_groups::apply(tx, network, owner, settings)?.to_string()];
-    set_flag(&mut balancer.attributes, attribute::CROSS_ZONE, settings.is_cross_zone);
+    // ELB's API cannot change the scheme. Here, a refused change must leave the load balancer as it is.
+    balancer.is_internal = spec.balancer.is_internal;
+    balancer.zones.clone_from(&spec.balancer.zones);
+    balancer.attributes.clone_from(&spec.balancer.attributes);
+    balancer.security_groups = vec![security_groups::apply(tx, network, owner, spec)?.to_string()];
     tx.put(&balancer)?;
-    if is_new {
-        let tags = [
-            ("eks:eks-cluster-name", owner.cluster.clone()),
-            ("kubernetes.io/service-name", format!("{}/{}", owner.namespace, owner.service)),
-        ];
-        tx.set_tags::<LoadBalancer>(&id, tags.map(|(key, value)| Tag { key: key.into(), value }).into())?;
+
+    if old_tags.is_none() && owner.is_ingress {
+        // The key encrypts the cookies of sticky sessions.
+        tx.set_secret::<LoadBalancer>(&id, Some(&rand::random::<[u8; 32]>()))?;
     }
+
+    let mut tags = BTreeMap::from_iter(old_tags.into_iter().flatten().map(|tag| (tag.key, tag.value)));
+    let object_key = if owner.is_ingress { "ingress.k8s.aws/stack" } else { "kubernetes.io/service-name" };
+    tags.extend(spec.tags.clone());
+    tags.insert("eks:eks-cluster-name".to_owned(), owner.cluster.clone());
+    tags.insert(object_key.to_owned(), format!("{}/{:.190}", owner.namespace, owner.service));
+    tx.set_tags::<LoadBalancer>(&id, tags.into_iter().map(|(key, value)| Tag { key, value }).collect())?;
     Ok(balancer)
 }
 
-/// Sets an attribute whose default is false.
-fn set_flag(attributes: &mut BTreeMap<String, String>, key: &str, is_set: bool) {
-    attributes.remove(key);
-    attributes.extend(is_set.then(|| (key.to_owned(), true.to_string())));
+fn listener_suffix(port: u32) -> String {
+    format!("{port:016x}")
 }
 
-fn put_target_group(
-    tx: &mut Transaction<'_>,
-    network: &ClusterNetwork,
-    owner: &ServiceLoadBalancer,
-    settings: &LoadBalancerSettings,
-    port: &LoadBalancerPort,
-) -> Result<TargetGroup, StoreError> {
-    let protocol = match (port.has_tcp, port.has_udp) {
-        (true, true) => Protocol::TcpUdp,
-        (false, true) => Protocol::Udp,
-        (_, false) => Protocol::Tcp,
-    };
-    let mut group = TargetGroup {
-        name: owner.target_group_name(port.port),
-        suffix: owner.suffix.clone(),
-        protocol: protocol.into(),
-        port: port.node_port,
-        target_type: TargetType::Ip.into(),
-        vpc: network.vpc.to_string(),
-        health_check: Some(health_check(settings)),
-        ..TargetGroup::default()
-    };
-    group.attributes =
-        tx.get::<TargetGroup>(&group.id())?.map(|old| old.value.attributes).unwrap_or_default();
-    set_flag(&mut group.attributes, attribute::PROXY_PROTOCOL_V2, settings.uses_proxy_protocol);
-    tx.put(&group)?;
-    Ok(group)
-}
-
-fn health_check(settings: &LoadBalancerSettings) -> HealthCheck {
-    let tcp = HealthCheck {
-        protocol: Protocol::Tcp.into(),
-        interval_s: 5,
-        timeout_s: 3,
-        healthy_threshold: 2,
-        unhealthy_threshold: 2,
-        ..HealthCheck::default()
-    };
-    // Checks also start with the header of the proxy protocol, which kube-proxy does not accept.
-    if settings.uses_proxy_protocol {
-        return tcp;
-    }
-    let port =
-        Some(settings.health_check_node_port).filter(|port| *port != 0).unwrap_or(KUBE_PROXY_PORT.into());
-    HealthCheck {
-        protocol: Protocol::Http.into(),
-        port,
-        path: "/healthz".into(),
-        matcher: "200-399".into(),
-        ..tcp
-    }
-}
-
-/// Registers the nodes that are in a subnet of the VPC, and removes all other targets. Open connections continue.
-fn put_targets(
-    tx: &mut Transaction<'_>,
-    group: &TargetGroup,
-    nodes: &BTreeSet<Ipv4Addr>,
-) -> Result<(), StoreError> {
-    let subnets: Vec<_> = tx.network().all_subnets().filter(|it| it.vpc.to_string() == group.vpc).collect();
-    let target = |address: &Ipv4Addr| {
-        let target = Target {
-            target_group: group.id(),
-            target: address.to_string(),
-            port: group.port,
-            zone: subnets.iter().find(|subnet| subnet.range.contains(*address))?.zone.clone(),
-            registered_at_ms: tx.now().0,
-            ..Target::default()
-        };
-        Some((target.id(), target))
-    };
-    let mut missing: BTreeMap<String, Target> = nodes.iter().filter_map(target).collect();
-    let existing: Vec<Stored<Target>> =
-        tx.referrers(&TargetGroup::key(&group.id()), None).collect::<Result<_, _>>()?;
-    for target in existing.iter().filter(|target| target.drain_ends_at_ms == 0) {
-        if missing.remove(&target.id()).is_none() {
-            tx.delete::<Target>(&target.id())?;
-        }
-    }
-    missing.values().try_for_each(|target| tx.put(target))
-}
-
-/// Returns the listener's ID.
 fn put_listener(
     tx: &mut Transaction<'_>,
-    balancer: &LoadBalancer,
-    port: &LoadBalancerPort,
-    group: &TargetGroup,
-) -> Result<String, StoreError> {
+    owner: &ServiceLoadBalancer,
+    (wanted, rules): (&Listener, &[Rule]),
+    cause: Change,
+) -> Result<(), ChangeError> {
     let mut listener = Listener {
-        load_balancer: balancer.id(),
-        suffix: format!("{:016x}", port.port),
-        port: port.port,
-        protocol: group.protocol,
-        ..Listener::default()
+        load_balancer: owner.load_balancer_id(),
+        suffix: listener_suffix(wanted.port),
+        ..wanted.clone()
     };
-    if let Some(old) = tx.get::<Listener>(&listener.id())? {
+    let mut change = Some(ListenerChange::default());
+    if let Some(old) =
+        tx.get::<Listener>(&listener.id())?.map(|stored| stored.value).filter(|_| cause != Change::Scheme)
+    {
+        if old.exposure() != Exposure::Unspecified {
+            change = (cause == Change::Settings).then(|| ListenerChange::begin(tx, &old)).transpose()?;
+        }
         listener.exposure = old.exposure;
-        (listener.attributes, listener.claimed_at_ms) = (old.value.attributes, old.value.claimed_at_ms);
+        listener.attributes = old.attributes;
+        listener.claimed_at_ms = old.claimed_at_ms;
     }
     tx.put(&listener)?;
-    let groups = vec![WeightedGroup { target_group: group.id(), weight: 1 }];
-    let action = Some(Action::Forward(Forward { groups, ..Forward::default() }));
-    tx.put(&Rule { listener: listener.id(), suffix: balancer.suffix.clone(), action, ..Rule::default() })?;
 
-    // After a conflict, the nodes report the port, and each pass looks for a spare address again.
-    if listener.exposure() == Exposure::Unspecified {
-        ListenerChange::default().settle(tx, &listener.id())?;
+    let mut ids = BTreeSet::new();
+    for rule in rules {
+        let suffix = if rule.is_default() { owner.suffix.clone() } else { format!("{:016x}", rule.priority) };
+        let mut rule = Rule { listener: listener.id(), suffix, ..rule.clone() };
+        if let Some(Action::Forward(forward)) = &mut rule.action {
+            forward
+                .groups
+                .iter_mut()
+                .for_each(|group| group.target_group = owner.target_group_id(&group.target_group));
+        }
+
+        tx.put(&rule)?;
+        ids.insert(rule.id());
     }
-    Ok(listener.id())
+    for rule in listener.rules(tx)?.iter().filter(|rule| !ids.contains(&rule.id())) {
+        tx.delete::<Rule>(&rule.id())?;
+    }
+
+    // The port of a Service is either served or not. Its nodes report a conflict, and each pass looks for a spare address
+    // again. An Ingress could lose only some of its requests, and a change of scheme all, so they are refused.
+    match change.map(|change| change.settle(tx, &listener.id())).transpose()?.flatten() {
+        Some(conflict) if owner.is_ingress => Err(ChangeError::Port(conflict.0)),
+        Some(conflict) if cause == Change::Scheme => Err(ChangeError::Scheme(conflict.0)),
+        Some(_) | None => Ok(()),
+    }
 }
 
 fn delete_target_groups(

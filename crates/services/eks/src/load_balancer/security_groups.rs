@@ -1,14 +1,14 @@
-//! The security group of a Service's load balancer.
+//! The security group of a load balancer.
 //!
-//! It admits the Service's source ranges, and allows outbound traffic only to the node ports of the cluster's
-//! group. A Kubernetes user who forges the address of a Node therefore cannot expose another task of the VPC.
+//! It admits the source ranges, and allows outbound traffic only to the cluster's group, which includes the pods. A
+//! Kubernetes user who forges the address of a Node or a pod therefore cannot expose another task of the VPC.
 
 use super::ClusterNetwork;
-use super::resources::KUBE_PROXY_PORT;
-use super::settings::NODE_PORTS;
-use crate::stored::{LoadBalancerSettings, ServiceLoadBalancer};
+use super::spec::{NODE_PORTS, Spec};
+use crate::stored::ServiceLoadBalancer;
 use barque_model::security_group::{Direction, Peer, PortRange, RuleDetails, Traffic};
 use barque_model::{SecurityGroupId, SecurityGroupRule, SecurityGroupRuleId};
+use barque_routing::elb::Protocol;
 use barque_service_kit::{StoreError, Transaction};
 use barque_state::command::NetworkChange;
 use std::collections::BTreeSet;
@@ -23,11 +23,16 @@ pub(super) fn apply(
     tx: &mut Transaction<'_>,
     network: &ClusterNetwork,
     owner: &ServiceLoadBalancer,
-    settings: &LoadBalancerSettings,
+    spec: &Spec,
 ) -> Result<SecurityGroupId, StoreError> {
     let group = id(network, owner);
     let nodes = network.group;
-    let description = format!("Kubernetes Service {}/{}", owner.namespace, owner.service);
+    let description = format!(
+        "Kubernetes {} {}/{:.100}",
+        if owner.is_ingress { "Ingress" } else { "Service" },
+        owner.namespace,
+        owner.service
+    );
     if tx.security_group(group).is_none() {
         let vpc = network.vpc;
         let name = owner.name();
@@ -35,7 +40,7 @@ pub(super) fn apply(
         tx.change_network(NetworkChange::CreateSecurityGroup { vpc, name, description })?;
     }
     let current = rules_of(tx, group);
-    let desired = rules(settings, nodes);
+    let desired = rules(spec, nodes);
     change_rules(tx, group, desired.difference(&current), current.difference(&desired), &description)?;
     let missing = Some(access(group)).filter(|rule| !rules_of(tx, nodes).contains(rule));
     change_rules(tx, nodes, &missing, [], &description)?;
@@ -58,19 +63,28 @@ const fn access(group: SecurityGroupId) -> SecurityGroupRule {
     SecurityGroupRule { direction: Direction::Ingress, traffic: Traffic::All, peer: Peer::Group(group) }
 }
 
-fn rules(settings: &LoadBalancerSettings, nodes: SecurityGroupId) -> BTreeSet<SecurityGroupRule> {
-    let only = |port| PortRange { first: port, last: port };
-    let outbound = [Traffic::Tcp(NODE_PORTS), Traffic::Udp(NODE_PORTS), Traffic::Tcp(only(KUBE_PROXY_PORT))];
+fn rules(spec: &Spec, nodes: SecurityGroupId) -> BTreeSet<SecurityGroupRule> {
+    let only = |port: u32| {
+        u16::try_from(port).ok().filter(|port| *port != 0).map(|port| PortRange { first: port, last: port })
+    };
+
+    // The ports of pods are known only from their endpoints, and can change with each deployment.
+    let mut outbound = vec![Traffic::All];
+    if spec.groups.values().all(|(_, backend)| backend.node_port != 0) {
+        let checked = spec.groups.values().filter_map(|(group, _)| only(group.health_check.as_ref()?.port));
+        outbound = checked.chain([NODE_PORTS]).map(Traffic::Tcp).chain([Traffic::Udp(NODE_PORTS)]).collect();
+    }
     let to_nodes =
         |traffic| SecurityGroupRule { direction: Direction::Egress, traffic, peer: Peer::Group(nodes) };
-    let mut rules = BTreeSet::from(outbound.map(to_nodes));
-    for port in &settings.ports {
-        let Ok(range) = u16::try_from(port.port).map(only) else { continue };
-        let inbound =
-            [port.has_tcp.then_some(Traffic::Tcp(range)), port.has_udp.then_some(Traffic::Udp(range))];
-        for traffic in inbound.into_iter().flatten() {
-            let peers =
-                settings.source_ranges.iter().filter_map(|block| block.parse().ok()).map(Peer::Addresses);
+    let mut rules = BTreeSet::from_iter(outbound.into_iter().map(to_nodes));
+
+    for (listener, _) in spec.listeners.values() {
+        let protocol = listener.protocol();
+        let tcp = only(listener.port).filter(|_| protocol != Protocol::Udp).map(Traffic::Tcp);
+        let udp = only(listener.port).filter(|_| protocol.has_udp()).map(Traffic::Udp);
+
+        for traffic in tcp.into_iter().chain(udp) {
+            let peers = spec.source_ranges.iter().copied().map(Peer::Addresses);
             rules.extend(peers.map(|peer| SecurityGroupRule {
                 direction: Direction::Ingress,
                 traffic,
