@@ -207,6 +207,15 @@ pub(super) async fn check_aws_settings(installation: &Installation) {
     let copied = create("security-group", &show(installation, "security-group", id.as_str().unwrap()));
     assert_eq!(copied["vpc"], vpc);
     assert_contains(&copied["details"].to_string(), &["peers", "ping", "web", "tunnel"]);
+
+    let mut edited = copied.clone();
+    edited["details"][0]["rule"]["peer"] = "192.0.2.0/24".into();
+    let line = format!(
+        "security-group update {} --file {}",
+        copied["id"].as_str().unwrap(),
+        save(installation, &edited)
+    );
+    assert_contains(&failure(installation, &words(&line)), &["in both"]);
     assert!(!copied.to_string().contains(id.as_str().unwrap()), "{copied:#}");
 }
 

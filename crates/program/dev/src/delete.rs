@@ -50,9 +50,13 @@ pub(super) fn run(options: &DevOptions) -> Result<(), Error> {
 
 /// Removes the tasks of every agent that has run in `data_dir`, including those of capacity providers.
 async fn remove_containers(mut agent: AgentFile, data_dir: &Path) -> Result<(), Error> {
+    // The agents have inherited the variable, so their files lack it.
+    agent.docker_host = agent.docker_host.or_else(|| std::env::var("DOCKER_HOST").ok());
     let owners = DockerRuntime::owners(&agent.docker_config()?).await?;
 
-    for owner in owners.iter().map(Path::new).filter(|owner| owner.starts_with(data_dir)) {
+    let data_dir = data_dir.canonicalize()?;
+    let is_own = |owner: &&Path| owner.canonicalize().as_deref().unwrap_or(owner).starts_with(&data_dir);
+    for owner in owners.iter().map(Path::new).filter(is_own) {
         agent.data_dir = owner.to_owned();
         barque_daemon::agent::remove_tasks(&agent).await?;
     }

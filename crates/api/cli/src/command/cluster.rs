@@ -170,7 +170,8 @@ async fn apply_settings(channel: &Channel, wanted: &v1::Cluster, current: &v1::C
     // Only the AWS API resolves a namespace, and an empty one removes the default.
     if let Some(namespace) = changed(new.default_namespace_arn, &old.default_namespace_arn) {
         let input = json!({"cluster": current.name, "serviceConnectDefaults": {"namespace": namespace}});
-        Invoker::new(channel.clone()).call("ecs:UpdateCluster", input).await?;
+        let updated = Invoker::new(channel.clone()).call("ecs:UpdateCluster", input).await;
+        updated.map_err(|error| document::interrupted("cluster", &current.name, &error))?;
     }
     Ok(())
 }

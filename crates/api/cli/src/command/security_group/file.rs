@@ -50,6 +50,14 @@ pub(super) async fn update(channel: &Channel, current: &SecurityGroup, file: &Pa
 }
 
 async fn apply(channel: &Channel, wanted: &SecurityGroup, current: &SecurityGroup) -> Result<(), Error> {
+    let mut orphans =
+        wanted.details.iter().filter(|it| !wanted.rules.iter().any(|rule| it.rule.as_ref() == Some(rule)));
+    if let Some(orphan) = orphans.find(|it| !it.description.is_empty() || !current.details.contains(it)) {
+        return Err(Error::Input(format!(
+            "the rule of the entry '{}' in `details` is not in `rules`; change or remove it in both",
+            orphan.description
+        )));
+    }
     replace_rules(channel, &wanted.rules, current).await?;
 
     for rule in wanted.rules.iter().filter(|rule| description(wanted, rule) != description(current, rule)) {
@@ -58,7 +66,8 @@ async fn apply(channel: &Channel, wanted: &SecurityGroup, current: &SecurityGrou
 
         let input =
             json!({"GroupId": current.id, "IpPermissions": [permission(rule, description(wanted, rule))]});
-        Invoker::new(channel.clone()).call(&action, input).await?;
+        let described = Invoker::new(channel.clone()).call(&action, input).await;
+        described.map_err(|error| document::interrupted("security-group", &current.id, &error))?;
     }
     Ok(())
 }
