@@ -142,7 +142,13 @@ publish() {
         "$1" "$file" "$tag" "${4:-}"
         echo "$script_digest" >"$file.script"
     fi
-    if "$push"; then "${BARQUE:-barque}" image push --archive "$file" "$tag"; else echo "$file"; fi
+
+    if "$push"; then
+        echo "Pushing $tag" >&2
+        "${BARQUE:-barque}" image push --archive "$file" "$tag" >"$work/push.log" 2>&1 || fail "$(cat "$work/push.log")"
+    else
+        echo "$file"
+    fi
 }
 
 output=kubernetes-images push=true versions=()

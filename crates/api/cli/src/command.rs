@@ -113,7 +113,7 @@ pub enum Command {
     /// Show rules and schedules, with their runs and failures
     #[command(subcommand)]
     Schedule(schedule::Schedule),
-    /// List, take and restore the snapshots of Kubernetes clusters
+    /// Manage Kubernetes clusters and their snapshots
     #[command(subcommand)]
     Kubernetes(kubernetes::Kubernetes),
     /// Show the resources of AWS services other than ECS, without their secret values

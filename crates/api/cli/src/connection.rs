@@ -59,6 +59,22 @@ impl Target {
         Ok(Self { endpoint: Some(endpoints), identity: self.resolve()?.identity, context: None })
     }
 
+    /// Returns the variables with which another `barque` process reaches the same installation, whatever the current
+    /// context is by then.
+    pub(crate) fn variables(&self) -> Result<Vec<(&'static str, String)>, Error> {
+        let context = self.resolve()?;
+        let selection = match &self.context {
+            Some(name) => ("BARQUE_CONTEXT", name.clone()),
+            None => ("BARQUE_ENDPOINT", context.endpoints.join(",")),
+        };
+
+        let identity = context.identity.map(std::path::absolute).transpose()?;
+        Ok([selection]
+            .into_iter()
+            .chain(identity.map(|path| ("BARQUE_IDENTITY", path.display().to_string())))
+            .collect())
+    }
+
     /// Combines the options with the selected context.
     pub(crate) fn resolve(&self) -> Result<Context, Error> {
         let contexts = Contexts::visible()?;

@@ -20,8 +20,9 @@ use tonic::Status;
 
 /// The request that a token signs. It is never sent.
 const URL: &str = "https://sts.barque.internal/?Action=GetCallerIdentity&Version=2011-06-15";
-/// The signed header that binds a token to the gRPC API.
-const AUDIENCE: (&str, &str) = ("x-k8s-aws-id", "barque.grpc");
+/// The signed header that binds a token to its audience, which is the gRPC API or a Kubernetes cluster.
+const AUDIENCE_HEADER: &str = "x-k8s-aws-id";
+const GRPC_AUDIENCE: &str = "barque.grpc";
 /// How long a token is used before the provider is asked again. Masters accept it for 15 minutes.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(60);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(15);
@@ -71,28 +72,55 @@ impl Signer {
     }
 
     fn sign(&self, credentials: Credentials) -> Result<HeaderValue, BoxError> {
-        let mut settings = SigningSettings::default();
-        settings.signature_location = SignatureLocation::QueryParams;
-        settings.expires_in = Some(TOKEN_LIFETIME);
+        let token = sign_token(credentials, &self.region, GRPC_AUDIENCE)?;
 
-        let identity = credentials.into();
-        let parameters = SigningParams::builder()
-            .identity(&identity)
-            .region(&self.region)
-            .name("sts")
-            .time(SystemTime::now())
-            .settings(settings)
-            .build()?;
-        let request = SignableRequest::new("GET", URL, [AUDIENCE].into_iter(), SignableBody::Bytes(&[]))?;
-        let (signature, _) = sign(request, &parameters.into())?.into_parts();
-
-        let mut url = url::Url::parse(URL)?;
-        url.query_pairs_mut().extend_pairs(signature.params());
-        let mut header =
-            HeaderValue::try_from(format!("Bearer k8s-aws-v1.{}", URL_SAFE_NO_PAD.encode(url.as_str())))?;
+        let mut header = HeaderValue::try_from(format!("Bearer {token}"))?;
         header.set_sensitive(true);
         Ok(header)
     }
+}
+
+/// Returns the bearer token with which a role session logs in to the Kubernetes cluster `cluster`. It is valid for 15
+/// minutes.
+///
+/// # Errors
+///
+/// Returns `UNAUTHENTICATED` if the request cannot be signed.
+pub fn kubernetes_token(
+    [access_key_id, secret_access_key, session_token]: [&str; 3],
+    region: &str,
+    cluster: &str,
+) -> Result<String, Status> {
+    let credentials =
+        Credentials::new(access_key_id, secret_access_key, Some(session_token.to_owned()), None, "role");
+    sign_token(credentials, region, cluster)
+        .map_err(|error| Status::unauthenticated(format!("failed to sign a token: {error}")))
+}
+
+fn sign_token(credentials: Credentials, region: &str, audience: &str) -> Result<String, BoxError> {
+    let mut settings = SigningSettings::default();
+    settings.signature_location = SignatureLocation::QueryParams;
+    settings.expires_in = Some(TOKEN_LIFETIME);
+
+    let identity = credentials.into();
+    let parameters = SigningParams::builder()
+        .identity(&identity)
+        .region(region)
+        .name("sts")
+        .time(SystemTime::now())
+        .settings(settings)
+        .build()?;
+    let request = SignableRequest::new(
+        "GET",
+        URL,
+        [(AUDIENCE_HEADER, audience)].into_iter(),
+        SignableBody::Bytes(&[]),
+    )?;
+    let (signature, _) = sign(request, &parameters.into())?.into_parts();
+
+    let mut url = url::Url::parse(URL)?;
+    url.query_pairs_mut().extend_pairs(signature.params());
+    Ok(format!("k8s-aws-v1.{}", URL_SAFE_NO_PAD.encode(url.as_str())))
 }
 
 /// The credentials of a task's role, which its agent serves at this URL.

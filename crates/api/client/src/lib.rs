@@ -47,6 +47,7 @@ pub use barque_proto::read_mask;
 pub use barque_proto::types::v1 as types;
 pub use channel::Channel;
 pub use config::{Config, Error};
+pub use credentials::kubernetes_token;
 pub use failure::{DeploymentFailures, TaskFailure};
 pub use invoke::Invoke;
 pub use mirror::{Kind, Mirror};

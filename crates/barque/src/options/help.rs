@@ -137,6 +137,8 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque volume schedule db --every 6h --keep 28",
     "barque volume restore db --to agent-2",
     "barque volume move db --to agent-2",
+    "barque kubernetes create shop --nodes 3",
+    "barque kubernetes update shop --version 1.34",
     "barque kubernetes snapshots shop",
     "barque user create ann",
     "barque key create ann",

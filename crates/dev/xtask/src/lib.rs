@@ -8,7 +8,6 @@
 //! cargo xtask cgroup-v2   the limit, isolation and statistics tests on cgroup v2, under QEMU
 //! cargo xtask counts      instruction counts of hot paths, compared with the recorded ones
 //! cargo xtask fuzz        fuzzes the input parsers
-//! cargo xtask kubernetes-images  builds and pushes the images of EKS clusters
 //! cargo xtask machines    the installation guide and the runbooks, on separate machines
 //! cargo xtask latency     the faults of experiments, with delayed packets, under QEMU
 //! cargo xtask nfs         file systems on an NFS export, under QEMU

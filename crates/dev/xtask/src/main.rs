@@ -56,13 +56,6 @@ enum Task {
         #[arg(long, default_value_t = 60)]
         seconds: u64,
     },
-    /// Build the images of EKS clusters from conda-forge's and Debian's packages, and push them to the registry of the
-    /// current context. Requires mmdebstrap and micromamba.
-    KubernetesImages {
-        /// Minor versions, such as `1.34`, and the options `--no-push` and `--output DIR`.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
     /// Install the Debian package on machines with their own network, file system and systemd, and follow the
     /// installation guide and the runbooks there. Requires root and mmdebstrap.
     Machines {
@@ -125,9 +118,6 @@ fn main() -> ExitCode {
         Task::Package(options) => {
             package::run(&options).inspect_err(|error| println!("package: {error:#}")).is_ok()
         }
-        Task::KubernetesImages { arguments } => kubernetes_images(&arguments)
-            .inspect_err(|error| println!("kubernetes-images: {error:#}"))
-            .is_ok(),
         Task::Machines { prefix } => run_machine_tests(&prefix.unwrap_or_default()),
         Task::Counts { record } => count(record),
         Task::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),
@@ -187,20 +177,6 @@ fn run_machine_tests(prefix: &str) -> bool {
 
 fn shapes() -> Step {
     Step::new("shapes", "cargo run --quiet --package barque-shapegen")
-}
-
-/// Runs the script that builds the images. It pushes them with `$BARQUE`, or else with the development build.
-fn kubernetes_images(arguments: &[String]) -> anyhow::Result<()> {
-    let target = cargo_metadata::MetadataCommand::new().no_deps().exec()?.target_directory;
-    let mut script = std::process::Command::new("bash");
-    script.arg(xtask::root().join("deploy/kubernetes/images.sh"));
-    script.arg("--output").arg(target.join("kubernetes-images")).args(arguments);
-    let development_build = target.join("debug/barque");
-    if std::env::var_os("BARQUE").is_none() && development_build.exists() {
-        script.env("BARQUE", development_build);
-    }
-    anyhow::ensure!(script.status()?.success(), "failed to build or push the images");
-    Ok(())
 }
 
 fn count(record: bool) -> bool {

@@ -238,7 +238,7 @@ async fn delete_profile(client: &Invoker, name: &str) -> Result<(), Error> {
     client.call("iam:DeleteInstanceProfile", json!({"InstanceProfileName": name})).await.map(drop)
 }
 
-async fn delete(client: &Invoker, name: &str) -> Result<(), Error> {
+pub(super) async fn delete(client: &Invoker, name: &str) -> Result<(), Error> {
     let input = json!({"RoleName": name});
     // Trying first avoids removing the policies of a role that the caller may not delete.
     match client.call("iam:DeleteRole", input.clone()).await {
