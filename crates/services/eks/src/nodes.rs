@@ -9,7 +9,8 @@
 //! - What a node reports about itself never decides its group, its version or its certificates.
 //! - A task is stopped only after its drain has been recorded in the group's row, unless its instance or its Node
 //!   object is lost.
-//! - A disk is deleted only if its node is in no group and has no PersistentVolume, or together with the cluster.
+//! - A disk is deleted only if its node is in no group and has no PersistentVolume, or together with the cluster. After
+//!   a restore of etcd, every older disk may have one.
 
 mod certificates;
 mod drain;

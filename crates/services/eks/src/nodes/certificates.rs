@@ -1,4 +1,5 @@
-//! Approves the certificate requests with which a running node names only itself. Other requests stay pending.
+//! Approves the certificate requests with which a running node names only itself, and denies its others. The requests of
+//! other users stay pending.
 
 use super::identity::{GROUP, USER_PREFIX};
 use crate::driver::DriverError;
@@ -14,22 +15,27 @@ const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 const SERVING_SIGNER: &str = "kubernetes.io/kubelet-serving";
 const CLIENT_SIGNER: &str = "kubernetes.io/kube-apiserver-client-kubelet";
 
-/// Approves the pending requests of the nodes in `addresses`, which is keyed by name.
+/// Decides the pending requests of the nodes in `addresses`, which is keyed by name.
 pub(super) async fn approve(
     client: &Client,
     addresses: &BTreeMap<String, Ipv4Addr>,
 ) -> Result<(), DriverError> {
     let list = client.get(REQUESTS).await?;
     for request in list["items"].as_array().into_iter().flatten() {
-        if !request["status"]["conditions"].is_null() || is_genuine(&request["spec"], addresses) != Some(true)
-        {
-            continue;
-        }
+        let (decision, message) = match is_genuine(&request["spec"], addresses) {
+            _ if !request["status"]["conditions"].is_null() => continue,
+            None => continue,
+            Some(true) => ("Approved", "The request names only the running node that sent it."),
+            // A kubelet that has restarted can ask for its previous address, and would wait 15 minutes for a response.
+            Some(false) => {
+                ("Denied", "The request names more than the node that sent it and its current address.")
+            }
+        };
+
         // The resource version makes the approval fail if the request has been replaced.
         let approval = json!({
             "metadata": {"resourceVersion": request["metadata"]["resourceVersion"]},
-            "status": {"conditions": [{"type": "Approved", "status": "True", "reason": "NodegroupMember",
-                "message": "The request names only the running node that sent it."}]},
+            "status": {"conditions": [{"type": decision, "status": "True", "reason": "NodegroupMember", "message": message}]},
         });
         // A name may contain characters that end a path.
         let name = request["metadata"]["name"].as_str().unwrap_or_default();

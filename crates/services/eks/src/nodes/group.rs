@@ -34,7 +34,7 @@ struct Report {
 
 impl Round<'_> {
     pub(super) async fn run(&self) -> Result<Progress, DriverError> {
-        let goal = self.goal().await?;
+        let mut goal = self.goal().await?;
         let now = self.observation.now;
         if let (Err(error), false) = (&self.observation.objects, goal.operation == Operation::Delete) {
             let issue =
@@ -52,13 +52,25 @@ impl Round<'_> {
 
         let is_upgrade = matches!(goal.operation, Operation::Upgrade { .. });
         let version = if is_upgrade { &self.row.target_version } else { &self.row.version };
+        let starts_tasks =
+            is_upgrade || self.row.nodes.iter().any(|name| self.observation.task(name).is_none());
+        let images = starts_tasks.then(|| self.context.node_image(version)).into_iter().collect();
+        let image_issue = image_issue("AmiIdNotFound", &self.context.missing_images(images).await);
+        if image_issue.is_some() {
+            // A node that is drained could not start again.
+            goal.max_unavailable = 0;
+        }
+
         let remainders = self.continue_drains(&goal).await;
         let nodes =
             Vec::from_iter((0..self.row.nodes.len()).map(|index| self.describe(index, version, &remainders)));
         let plan = plan(&goal, &nodes, now);
 
         self.end_drains(&plan).await?;
-        let mut issues = self.start(&plan, version).await?;
+        let mut issues = match image_issue {
+            Some(issue) => Vec::from_iter((goal.desired > 0).then_some(issue)),
+            None => self.start(&plan, version).await?,
+        };
         issues.extend(health::node_issues(self.context, self.observation, &nodes, &remainders));
         issues.extend(health::retained(&plan, &nodes));
         issues.dedup();
@@ -135,6 +147,7 @@ impl Round<'_> {
         let name = &self.row.nodes[position];
         let machine = observation.machines.get(name);
         let task = observation.task(name);
+        let disk = self.context.resource_name(name);
 
         let is_unregistered = observation.objects.is_ok() && observation.object(name).is_none();
         let is_complete = remainders.get(name).is_some_and(|remainder| remainder.pods.is_empty());
@@ -144,6 +157,7 @@ impl Round<'_> {
             zone: machine.map(|machine| machine.zone.clone()).unwrap_or_default(),
             host: machine.map(|machine| machine.host).unwrap_or_default(),
             has_task: task.is_some(),
+            is_stranded: task.is_none() && self.row.issues.contains(&health::stranded(name, &disk)),
             has_volumes: observation.has_volumes(name),
             is_ready: observation.is_ready(name),
             unregistered_since: task.and_then(|task| task.times.started_at).filter(|_| is_unregistered),
@@ -169,19 +183,15 @@ impl Round<'_> {
 
     /// Starts the tasks of the plan, and returns what keeps them from starting.
     async fn start(&self, plan: &Plan, version: &str) -> Result<Vec<Issue>, DriverError> {
-        if plan.start.is_empty() {
-            return Ok(Vec::new());
-        }
-        let missing = self.context.missing_images([self.context.node_image(version)].into()).await;
-        if let Some(issue) = image_issue("AmiIdNotFound", &missing) {
-            return Ok(vec![issue]);
-        }
-
         let mut issues = Vec::new();
         for name in &plan.start {
             let machine = self.observation.machines.get(name);
-            if !machine.is_some_and(|it| it.is_stopping() || health::delays_start(it, self.observation.now)) {
-                issues.extend(launch::launch(self.context, self.row, name, version).await?);
+            if !machine.is_some_and(|it| it.is_stopping || health::delays_start(it, self.observation.now)) {
+                let issue = launch::launch(self.context, self.row, name, version).await?;
+                let has_disk = machine.is_some_and(|it| !it.zone.is_empty());
+
+                let stranded = || health::stranded(name, &self.context.resource_name(name));
+                issues.extend(issue.map(|issue| if has_disk { stranded() } else { issue }));
             }
         }
         Ok(issues)
@@ -243,7 +253,10 @@ impl Round<'_> {
         }
 
         row.nodes.retain(|name| !plan.remove.contains(name));
-        let names = self.adoptable(tx)?.into_iter().chain(std::iter::repeat_with(identity::new_name));
+        let names = self
+            .adoptable(tx)?
+            .into_iter()
+            .chain(std::iter::repeat_with(|| identity::new_name(self.observation.now)));
         row.nodes.extend(names.take(plan.add));
 
         row.issues.clone_from(&report.issues);

@@ -98,7 +98,8 @@ fn task_issue(node: &Node, machine: &Machine, now: Timestamp) -> Option<Issue> {
     if node.is_ready {
         return None;
     }
-    if let Some(task) = failures(machine, now).max_by_key(|task| failed_at(task)) {
+    let latest = machine.predecessors.iter().max_by_key(|task| task.times.created_at);
+    if let Some(task) = failures(machine, now).find(|task| latest.is_some_and(|it| it.id == task.id)) {
         return Some(launch::failure(task));
     }
 
@@ -106,6 +107,15 @@ fn task_issue(node: &Node, machine: &Machine, now: Timestamp) -> Option<Issue> {
         machine.task.as_ref().filter(|task| now.since_ms(task.times.created_at) >= START_TIMEOUT_MS)?;
     let message = format!("The node {} is not ready. `barque logs {}` shows its output.", node.name, task.id);
     Some(Issue::new(NODE_FAILURE, message))
+}
+
+/// Explains that the instance with a node's disk cannot run its task.
+pub(super) fn stranded(name: &str, disk: &str) -> Issue {
+    let message = format!(
+        "The node {name} cannot start on the instance that has its disk. That instance must be ACTIVE, allow nodes, be \
+         in a zone of the group and have room. Otherwise, run `barque volume move {disk} --to INSTANCE`."
+    );
+    Issue { resource_ids: vec![name.to_owned()], ..Issue::new(launch::LAUNCH_FAILURE, message) }
 }
 
 /// Explains why the group is larger than desired, if it is.

@@ -3,7 +3,7 @@
 use crate::driver::DriverError;
 use crate::files::FileRequest;
 use crate::stored::ControlPlane;
-use barque_model::prefix;
+use barque_model::{Timestamp, prefix};
 
 pub(super) const USER_PREFIX: &str = "system:node:";
 pub(super) const GROUP: &str = "system:nodes";
@@ -14,8 +14,17 @@ const NAME_PREFIX: &str = "node-";
 /// How many hexadecimal digits a name has.
 const NAME_DIGITS: usize = 16;
 
-pub(super) fn new_name() -> String {
-    format!("{NAME_PREFIX}{:0NAME_DIGITS$x}", rand::random::<u64>())
+/// Returns a name that ends with the time in seconds, after 32 random bits.
+pub(super) fn new_name(now: Timestamp) -> String {
+    format!("{NAME_PREFIX}{:08x}{:08x}", rand::random::<u32>(), now.0 / 1000)
+}
+
+/// Returns whether a node was added before the last restore of etcd, which may have forgotten its PersistentVolumes.
+pub(super) fn predates_restore(control_plane: &ControlPlane, name: &str) -> bool {
+    let digits = name.get(NAME_PREFIX.len() + NAME_DIGITS / 2..).unwrap_or_default();
+    let added_at_s = u64::from_str_radix(digits, 16).unwrap_or_default();
+
+    control_plane.restore.as_ref().is_some_and(|restore| added_at_s <= restore.requested_at_ms / 1000)
 }
 
 /// Returns the node that a family or a disk of the cluster belongs to. Both are named after it.
@@ -52,4 +61,25 @@ pub(crate) fn file(request: &FileRequest<'_>) -> Result<Vec<u8>, DriverError> {
         (file, _) => return Err(DriverError::Unexpected(format!("the node has no file '{file}'"))),
     };
     Ok(content.into_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stored::Restore;
+
+    #[test]
+    fn name_records_whether_a_restore_came_later() {
+        let now_ms = 1_800_000_000_000;
+        let name = new_name(Timestamp(now_ms));
+        let restored = |requested_at_ms| ControlPlane {
+            restore: Some(Restore { requested_at_ms, ..Restore::default() }),
+            ..ControlPlane::default()
+        };
+
+        assert!(is_node_name(&name));
+        assert!(predates_restore(&restored(now_ms + 1), &name));
+        assert!(!predates_restore(&restored(now_ms - 1), &name));
+        assert!(!predates_restore(&ControlPlane::default(), &name));
+    }
 }

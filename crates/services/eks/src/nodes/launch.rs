@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 const CONTAINER: &str = "node";
 const VERSION_LABEL: &str = "barque.kubernetes.version";
-const LAUNCH_FAILURE: &str = "AsgInstanceLaunchFailures";
+pub(super) const LAUNCH_FAILURE: &str = "AsgInstanceLaunchFailures";
 const CPU_UNITS_PER_VCPU: u32 = 1024;
 /// What a burstable type reserves of each vCPU. It may use all idle CPUs of its instance.
 const BURSTABLE_CPU_UNITS_PER_VCPU: u32 = 128;

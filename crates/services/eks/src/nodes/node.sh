@@ -205,7 +205,7 @@ supervise kubelet --config="$CONFIG/kubelet.yaml" --kubeconfig="$CONFIG/kubeconf
     --node-labels="$NODE_LABELS,topology.kubernetes.io/zone=$NODE_ZONE" \
     --image-credential-provider-config="$CONFIG/credential-providers.yaml" --image-credential-provider-bin-dir="$CONFIG/bin" &
 # Without its add-on, kube-proxy has no permission to read Services, and changes no rules.
-supervise kube-proxy --kubeconfig="$CONFIG/kubeconfig" --hostname-override="$NODE_NAME" \
+supervise kube-proxy --kubeconfig="$CONFIG/kubeconfig" --hostname-override="$NODE_NAME" --bind-address="$NODE_ADDRESS" \
     --cluster-cidr="$POD_RANGE" --conntrack-max-per-core=0 --oom-score-adj=0 &
 supervise socat -T 300 "TCP-LISTEN:$POD_ENDPOINT_PORT,bind=$POD_ENDPOINT,reuseaddr,fork,max-children=500,backlog=128" \
     "TCP:$AGENT:$AGENT_PORT,bind=$POD_ENDPOINT" &

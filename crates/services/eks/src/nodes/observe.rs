@@ -23,6 +23,10 @@ pub(super) struct Machine {
     pub(super) task: Option<Arc<Task>>,
     /// The earlier tasks, which may still be stopping.
     pub(super) predecessors: Vec<Arc<Task>>,
+    /// Whether one of them has yet to release the disk and the capacity, on an instance that is connected.
+    pub(super) is_stopping: bool,
+    /// Whether the disk's home is disconnected, even if the disk may not exist there.
+    pub(super) is_out_of_reach: bool,
     /// The minor version of Kubernetes that `task` runs.
     pub(super) version: String,
     pub(super) host: Host,
@@ -81,9 +85,9 @@ impl Observation {
         })
     }
 
-    /// Returns the PersistentVolumes that only this node can mount.
+    /// Returns the PersistentVolumes that are bound to this node.
     pub(super) fn volumes_on<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Value> {
-        self.volumes.iter().filter(move |volume| node_of_volume(volume) == Some(name))
+        self.volumes.iter().filter(move |volume| nodes_of_volume(volume).any(|node| node == name))
     }
 
     pub(super) fn has_volumes(&self, name: &str) -> bool {
@@ -98,11 +102,6 @@ impl Observation {
 }
 
 impl Machine {
-    /// Returns whether an earlier task has yet to release the disk and the capacity.
-    pub(super) fn is_stopping(&self) -> bool {
-        self.host.is_connected() && self.predecessors.iter().any(|task| !task.is_stopped())
-    }
-
     fn locate(&mut self, state: &State, home: InstanceId) {
         let instance = state.instance(home);
 
@@ -119,11 +118,13 @@ impl Machine {
 fn machines(context: &ClusterContext, state: &State, cluster: &ClusterName) -> BTreeMap<String, Machine> {
     let mut machines = BTreeMap::<String, Machine>::new();
     let row = &context.control_plane;
+    let is_connected = |id| state.instance(id).is_some_and(|instance| instance.connected);
 
     for task in state.tasks_of(cluster) {
         let Some(name) = node_of(row, task.definition.family.as_str()) else { continue };
         let machine = machines.entry(name.to_owned()).or_default();
         if task.is_terminating() {
+            machine.is_stopping |= !task.is_stopped() && task.instance.is_none_or(is_connected);
             machine.predecessors.push(Arc::clone(task));
             continue;
         }
@@ -136,6 +137,7 @@ fn machines(context: &ClusterContext, state: &State, cluster: &ClusterName) -> B
     for disk in state.volumes_of(cluster) {
         let Some(name) = node_of(row, disk.key.name()) else { continue };
         let machine = machines.entry(name.to_owned()).or_default();
+        machine.is_out_of_reach = state.instance(disk.home).is_some() && !is_connected(disk.home);
 
         // A disk that no task has created does not bind its node to an instance.
         if disk.is_provisioned || machine.task.is_some() {
@@ -150,12 +152,15 @@ fn machines(context: &ClusterContext, state: &State, cluster: &ClusterName) -> B
     machines
 }
 
-/// Returns the node to which a PersistentVolume is bound by its affinity.
-pub(super) fn node_of_volume(volume: &Value) -> Option<&str> {
+/// Returns the nodes that the affinity of a PersistentVolume names.
+pub(super) fn nodes_of_volume(volume: &Value) -> impl Iterator<Item = &str> {
     let terms = elements(&volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"]);
-    let mut expressions = terms.flat_map(|term| elements(&term["matchExpressions"]));
+    let selectors =
+        terms.flat_map(|term| elements(&term["matchExpressions"]).chain(elements(&term["matchFields"])));
+    let names_nodes =
+        |it: &&Value| it["operator"] == "In" && (it["key"] == HOSTNAME_LABEL || it["key"] == "metadata.name");
 
-    expressions.find(|it| it["key"] == HOSTNAME_LABEL && it["operator"] == "In")?["values"][0].as_str()
+    selectors.filter(names_nodes).flat_map(|it| elements(&it["values"])).map(text)
 }
 
 pub(super) fn is_ready(object: &Value) -> bool {

@@ -32,7 +32,7 @@ pub(super) enum Operation {
 pub(super) struct Goal {
     pub(super) operation: Operation,
     pub(super) desired: usize,
-    /// How many nodes are drained at once; at least 1.
+    /// How many nodes are drained at once, unless a user removes them.
     pub(super) max_unavailable: usize,
     /// Whether an additional node must be ready before a node is drained.
     pub(super) surges: bool,
@@ -60,6 +60,8 @@ pub(super) struct Node {
     pub(super) zone: String,
     pub(super) host: Host,
     pub(super) has_task: bool,
+    /// Whether the instance that has its disk could not take its next task.
+    pub(super) is_stranded: bool,
     pub(super) has_volumes: bool,
     pub(super) is_ready: bool,
     /// When its task started, if it has no Node object.
@@ -117,7 +119,7 @@ impl Node {
         match self.host {
             Host::Disconnected(since) => !self.is_ready && now.since_ms(since) >= LOST_AFTER_MS,
             Host::Deregistered => true,
-            Host::Active | Host::Draining => false,
+            Host::Active | Host::Draining => self.is_stranded,
         }
     }
 
@@ -150,7 +152,9 @@ pub(super) fn plan(goal: &Goal, nodes: &[Node], now: Timestamp) -> Plan {
     let surge = if goal.surges { goal.max_unavailable } else { 0 };
     let target = goal.desired + surge.min(kept.iter().filter(|node| goal.upgrades(node)).count());
     let surplus = take_surplus(goal, &mut kept, target);
-    let outdated = Vec::from_iter(kept.iter().copied().filter(|node| goal.upgrades(node)));
+    // A draining instance would not start the node again.
+    let outdated =
+        Vec::from_iter(kept.iter().copied().filter(|node| goal.upgrades(node) && node.host == Host::Active));
 
     let room = (goal.desired + surge).saturating_sub(kept.len() + retiring.len());
     let mut plan = Plan {
@@ -159,11 +163,13 @@ pub(super) fn plan(goal: &Goal, nodes: &[Node], now: Timestamp) -> Plan {
         restart: names(&lost, |node| goal.upgrades(node)),
         // A disconnected instance may return with the disk.
         remove: names(&lost, |node| {
-            goal.may_remove(node) && (goal.desired == 0 || node.host == Host::Deregistered)
+            goal.may_remove(node)
+                && (goal.desired == 0 || matches!(node.host, Host::Deregistered | Host::Draining))
         }),
         retained: kept.len().saturating_sub(target),
         ..Plan::default()
     };
+    plan.start.extend(names(&lost, |node| node.is_stranded && goal.desired > 0));
     plan.restart.extend(names(&kept, |node| is_orphaned(goal, node, now)));
 
     let (forced, optional) =

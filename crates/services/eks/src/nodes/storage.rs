@@ -3,7 +3,7 @@
 //! A short-lived pod creates or deletes the directory. The volume has the type `local`, so the kubelet applies `fsGroup`,
 //! and refuses to start a pod whose directory is missing.
 
-use super::observe::{HOSTNAME_LABEL, Observation, node_of_volume};
+use super::observe::{HOSTNAME_LABEL, Observation, nodes_of_volume};
 use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::kubernetes::{Client, Event, elements, text};
 use serde_json::{Value, json};
@@ -131,7 +131,7 @@ impl Provisioner<'_> {
     }
 
     async fn deletion(&self, volume: &Value) -> Result<Option<Job>, DriverError> {
-        let Some(node) = node_of_volume(volume) else { return Ok(None) };
+        let Some(node) = nodes_of_volume(volume).next() else { return Ok(None) };
         let job =
             Job { node: node.to_owned(), volume: text(&volume["metadata"]["name"]).to_owned(), object: None };
 

@@ -1,8 +1,7 @@
 //! Removes what is left of the nodes that are in no group.
 
-use super::identity::is_node_name;
+use super::identity::{is_node_name, predates_restore};
 use super::observe::{Machine, Observation};
-use super::plan::Host;
 use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::kubernetes::{Client, Event};
 use barque_context::OperationError;
@@ -10,7 +9,7 @@ use barque_model::VolumeKey;
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// Returns `Idle` if only disks are left that have PersistentVolumes or are out of reach.
+/// Returns `Idle` if only disks are left that may have PersistentVolumes or are out of reach.
 pub(super) async fn run(
     context: &ClusterContext,
     client: &Client,
@@ -52,7 +51,7 @@ async fn remove_task(
     name: &str,
     machine: &Machine,
 ) -> Result<Progress, DriverError> {
-    if machine.task.is_some() || machine.is_stopping() {
+    if machine.task.is_some() || machine.is_stopping {
         stop(context, machine, "The node was removed from its node group").await?;
         return Ok(Progress::Busy);
     }
@@ -66,11 +65,14 @@ async fn remove_disk(
     name: &str,
     machine: &Machine,
 ) -> Result<Progress, DriverError> {
-    if matches!(machine.host, Host::Disconnected(_)) {
+    if machine.is_out_of_reach {
         return Ok(if context.is_deleting() { Progress::Busy } else { Progress::Idle });
     }
 
-    if !context.is_deleting() && (observation.objects.is_err() || observation.has_volumes(name)) {
+    let may_have_volumes = observation.objects.is_err()
+        || observation.has_volumes(name)
+        || predates_restore(&context.control_plane, name);
+    if may_have_volumes && !context.is_deleting() {
         let message = format!(
             "The volume is kept on the node {name}, which is in no group. The next node that a group with a subnet in {} \
              adds will be that one.",

@@ -140,7 +140,7 @@ fn upgrade_without_room_drains_nothing() {
 #[test]
 fn scale_in_drains_first_and_keeps_the_zones() {
     let mut world = World::new(6);
-    (world.goal.desired, world.has_protected_pods) = (3, true);
+    (world.goal.desired, world.goal.operation, world.has_protected_pods) = (3, Operation::Configure, true);
     let first = plan(&world.goal, &world.nodes, world.now);
     assert_eq!((first.drain.len(), first.remove.len()), (3, 0));
     assert_eq!(world.run(Operation::Configure), Outcome::Converged);
@@ -200,4 +200,23 @@ fn node_with_volumes_leaves_only_an_empty_group() {
 
     world.goal.desired = 0;
     assert_eq!((world.run(Operation::Configure), world.nodes.len()), (Outcome::Converged, 0));
+}
+
+#[test]
+fn node_that_cannot_start_at_its_home_has_a_substitute_and_keeps_trying() {
+    let mut world = World::new(2);
+    world.goal.operation = Operation::None;
+    world.nodes[0] = Node { has_task: false, is_ready: false, is_stranded: true, ..world.nodes[0].clone() };
+
+    let plan = plan(&world.goal, &world.nodes, world.now);
+    assert_eq!((plan.add, plan.start.len(), plan.remove.len()), (1, 1, 0));
+}
+
+#[test]
+fn upgrade_keeps_the_task_of_a_node_that_could_not_start_again() {
+    let mut world = World::outdated(2);
+    world.nodes[0] = Node { host: Host::Draining, has_volumes: true, ..world.nodes[0].clone() };
+
+    assert_eq!(world.run(UPGRADE), Outcome::LaunchTimeout);
+    assert!(world.nodes[0].is_outdated && world.nodes[0].is_ready);
 }
