@@ -73,10 +73,7 @@ def create_role(name, service, policy):
 
 
 def push_kubernetes_images(*versions):
-    directory = os.environ["BARQUE_TEST_KUBERNETES_IMAGES"]
-    tags = {f"{name}-{version}": f"{name}:{version}" for name in ("control-plane", "node") for version in versions}
-    for archive, tag in {"etcd": "etcd:3.5", **tags}.items():
-        run(BARQUE, "image", "push", "--archive", f"{directory}/{archive}.tar", f"eks/{tag}")
+    run(BARQUE, "kubernetes", "images", *versions)
 
 
 def push_tools_image(directory):
@@ -137,7 +134,9 @@ class Writer(threading.Thread):
         self.is_stopping.set()
         self.join()
         gap = max(later - earlier for earlier, later in zip(self.succeeded_at, self.succeeded_at[1:]))
-        print(f"{len(self.succeeded_at)} writes, {len(self.failures)} failed, longest gap {gap:.1f} s", flush=True)
+        # An assertion prints the failures, of which there can be hundreds.
+        count, self.failures = len(self.failures), sorted(set(self.failures))
+        print(f"{len(self.succeeded_at)} writes, {count} failed, longest gap {gap:.1f} s", flush=True)
 
     def wait_for_writes(self, count):
         target = len(self.succeeded_at) + count + 1

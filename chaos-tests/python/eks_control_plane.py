@@ -25,7 +25,7 @@ from eks_client import BARQUE, Writer, apply, aws, create_role, eks, get, kubect
 DEV_JSON, SCRATCH = sys.argv[1], sys.argv[2]
 DATA_DIR = os.path.dirname(DEV_JSON)
 RUNBOOK = f"{os.path.dirname(os.path.abspath(__file__))}/../../deploy/docs/runbooks/kubernetes-restore.md"
-IMAGES = os.environ["BARQUE_TEST_KUBERNETES_IMAGES"]
+IMAGES = os.environ["BARQUE_KUBERNETES_IMAGES"]
 SNAPSHOT_BYTES_MIN = 300_000
 OLD, NEW = "1.33", "1.34"
 ZONES = ["us-east-1a", "us-east-1b", "us-east-1c"]
@@ -167,8 +167,9 @@ def report_what_is_missing():
     set_zone_state(ZONES[2], "DRAINING")
     create("first")
     for image, archive in (("etcd:3.5", "etcd"), (f"control-plane:{OLD}", f"control-plane-{OLD}")):
-        is_reported = lambda text: f"eks/{image} cannot be pulled" in text and "cargo xtask kubernetes-images" in text
+        is_reported = lambda text: f"eks/{image}" in text and "barque kubernetes images" in text
         until(f"the image {image} is reported", lambda: issues("first"), is_reported)
+        assert not ecs.list_tasks(desiredStatus="STOPPED")["taskArns"], "no task should fail for lack of an image"
         push(archive, image)
     only_capacity = lambda seen: [issue["code"] for issue in seen] == ["ResourceLimitExceeded"] and ZONES[2] in seen[0]["message"]
     until("only the lack of capacity is reported", lambda: cluster("first")["health"]["issues"], only_capacity)
@@ -230,6 +231,22 @@ def lose_volume():
         empty_volume(tasks("etcd")[1])
         wait_until_whole("the member without data is replaced", lambda: bool(set(members()) - set(before)))
         assert set(before) - set(members()) == {before[1]}
+
+
+def lose_founder_files():
+    """The task that has founded etcd is still the first one of its member."""
+    founder, before = tasks("etcd")[0], members()
+    (volume,) = [path for path in volumes() if os.path.basename(path) == before[0]]
+    assert founder["taskDefinitionArn"].endswith("-etcd-1:1"), founder
+
+    def is_replaced():
+        assert not glob.glob(f"{volume}/**/member/wal", recursive=True), "the founder has started a new cluster"
+        return before[0] not in members() and len(members()) == 3
+
+    configure(member_timeout_s=20)
+    empty_volume(founder)
+    wait_until_whole("the founder is replaced", is_replaced)
+    get("secret", "password")
 
 
 def lose_machine():
@@ -372,7 +389,7 @@ def stop_upgrade_at_unready_zone():
     with Writer() as writer:
         update = until("the update has stopped", start_upgrade(), lambda update: update["status"] != "InProgress")
         text = " ".join(error["errorMessage"] for error in update["errors"])
-        assert update["status"] == "Failed" and ZONES[0] in text and f"control-plane:{NEW} cannot be pulled" in text, update
+        assert update["status"] == "Failed" and ZONES[0] in text and f"control-plane:{NEW}" in text, update
         wait_until_whole("the zone is back at its version")
     assert not writer.failures and versions() == [OLD] * 3 and cluster()["version"] == OLD, writer.failures
     assert snapshots()[-1]["reason"] == "UPGRADE"
@@ -422,6 +439,7 @@ def maintain():
     push(f"control-plane-{OLD}", f"control-plane:{OLD}")
     create_cluster()
 
+    lose_founder_files()
     take_snapshots()
     restore()
     stop_upgrade_at_unready_zone()

@@ -240,7 +240,8 @@ def request_certificates():
         request = json.dumps(manifest("certificates.k8s.io/v1", "CertificateSigningRequest", name, spec=spec))
         kubectl("create", "--validate=false", "-f", "-", f"--as=system:node:{own}", "--as-group=system:nodes", stdin=request)
     until("a node's own request is signed", lambda: get("csr", "genuine")["status"].get("certificate"))
-    assert not get("csr", "forged")["status"]
+    forged = until("the forged request is decided", lambda: get("csr", "forged")["status"])
+    assert [condition["type"] for condition in forged["conditions"]] == ["Denied"], forged
     kubectl("delete", "csr", "forged", "genuine")
 
 
@@ -266,7 +267,8 @@ def kill_zone():
     zone = max(node["metadata"]["labels"]["topology.kubernetes.io/zone"] for node in get("nodes")["items"])
     daemons = [entry["pid"] for entry in installation["masters"] + installation["agents"] if entry["zone"] == zone]
     tasks = [task["taskArn"].rsplit("/")[-1] for task in running_tasks() if task["availabilityZone"] == zone]
-    lost_nodes = {node["metadata"]["name"] for node in get("nodes", "-l", f"topology.kubernetes.io/zone={zone}")["items"]}
+    names = lambda: {node["metadata"]["name"] for node in get("nodes")["items"]}
+    before = names()
     assert len(tasks) >= 3 and len(daemons) == 2, (tasks, daemons)
     with Writer() as writer:
         # `barque dev` would restart a daemon that is killed.
@@ -285,9 +287,8 @@ def kill_zone():
             for pid in daemons:
                 os.kill(pid, signal.SIGKILL)
     until("the cluster has recovered", cluster, is_healthy)
-    names = lambda: {node["metadata"]["name"] for node in get("nodes")["items"]}
-    until("the lost node is replaced", names, lambda names: len(names) == 2 and not names & lost_nodes)
     until("the node group has recovered", nodegroup, is_healthy)
+    until("the lost node is back, and no other remains", names, lambda names: names == before)
     wait_for_application()
 
 

@@ -71,6 +71,16 @@ def check(port, fetch):
     patch("web", spec={"loadBalancerSourceRanges": None})
     until("all clients are allowed again", fetch, is_served)
 
+    set_scheme = lambda name, is_internal: patch(name, metadata={"annotations": {f"{AWS}internal": is_internal}})
+    set_scheme("internal", "false")
+    until("a taken port refuses the change of scheme", lambda: kubectl("events", "--for=service/internal"), lambda it: "previous settings" in it)
+    assert is_served(in_pod("timeout", "5", "wget", "-q", "-O", "-", url))
+    set_scheme("internal", "true")
+    set_scheme("web", "true")
+    until("the load balancer has become internal", fetch, lambda answer: not is_served(answer))
+    set_scheme("web", None)
+    until("it is internet-facing again", fetch, is_served)
+
     patch("internal", spec={"type": "ClusterIP"})
     until("the finalizer is removed", lambda: get("service", "internal")["metadata"], lambda it: "finalizers" not in it)
     kubectl("delete", "service", "internal")

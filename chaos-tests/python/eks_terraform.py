@@ -11,7 +11,8 @@ import shutil
 import subprocess
 import sys
 
-from eks_client import eks, kubectl, push_kubernetes_images
+import boto3
+from eks_client import eks, kubectl, push_kubernetes_images, until
 
 PREFIX, SCRATCH = os.environ["BARQUE_TEST_TERRAFORM"], pathlib.Path(sys.argv[2])
 os.environ.update(HOME=str(SCRATCH), CHECKPOINT_DISABLE="1")
@@ -46,5 +47,9 @@ for release, version in [("1", "v1.33."), ("2", "v1.34.")]:
     assert node["status"]["nodeInfo"]["kubeletVersion"].startswith(version), node["status"]["nodeInfo"]
     assert node["metadata"]["labels"]["release"] == release, node["metadata"]
     assert [taint["key"] for taint in node["spec"]["taints"]] == [f"release-{release}"], node["spec"]
+
+audit = {"logGroupName": "/aws/eks/shop/cluster", "filterPattern": '{ $.objectRef.resource = "nodes" }', "limit": 1}
+until("the audit log has a request", lambda: boto3.client("logs").filter_log_events(**audit)["events"], timeout_s=60)
+
 terraform("destroy", "-auto-approve", "-var=release=2")
 assert eks.list_clusters()["clusters"] == []

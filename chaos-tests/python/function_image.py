@@ -17,8 +17,8 @@ import boto3
 
 PACKAGES = "awslambdaric runtime_client simplejson snapshot_restore_py botocore dateutil jmespath six urllib3".split()
 UNUSED = re.compile(r"(site-packages|dist-packages|config-[^/]*|test|idlelib|tkinter|ensurepip|lib2to3|pydoc_data)(/|$)")
-# Of botocore's service models, only that of STS is needed.
-UNUSED_MODELS = re.compile(r"data/(?!sts/)[^/]+/")
+# Of botocore's service models, only these are needed.
+UNUSED_MODELS = re.compile(r"data/(?!sts/|secretsmanager/)[^/]+/")
 
 
 def files_below(root, unused):

@@ -40,6 +40,7 @@ pub mod frames;
 pub mod history;
 pub mod image;
 pub mod installation;
+pub mod kubernetes;
 pub mod load;
 pub mod machines;
 pub mod master;

@@ -1,4 +1,4 @@
-# A Kubernetes cluster with a node group and an access entry. The second release changes all of them in place.
+# A Kubernetes cluster with a node group, add-ons and access for roles. The second release changes all of them in place.
 
 terraform {
   required_providers {
@@ -58,8 +58,10 @@ resource "aws_eks_cluster" "shop" {
   role_arn = aws_iam_role.this["cluster"].arn
   tags     = local.tags
 
+  enabled_cluster_log_types = local.is_first ? ["audit"] : ["api", "audit", "scheduler"]
+
   access_config {
-    authentication_mode                         = "API"
+    authentication_mode                         = "API_AND_CONFIG_MAP"
     bootstrap_cluster_creator_admin_permissions = true
   }
 
@@ -68,7 +70,8 @@ resource "aws_eks_cluster" "shop" {
   }
 
   vpc_config {
-    subnet_ids = data.aws_subnets.default.ids
+    subnet_ids          = slice(sort(data.aws_subnets.default.ids), 0, 2)
+    public_access_cidrs = local.is_first ? ["0.0.0.0/0"] : ["127.0.0.0/8", "192.0.2.0/24"]
   }
 
   depends_on = [aws_iam_role_policy_attachment.this]
@@ -81,6 +84,7 @@ resource "aws_eks_node_group" "general" {
   node_role_arn   = aws_iam_role.this["node"].arn
   subnet_ids      = data.aws_subnets.default.ids
   instance_types  = ["t3.micro"]
+  disk_size       = 20
   labels          = local.tags
   tags            = local.tags
 
@@ -117,6 +121,33 @@ resource "aws_eks_access_policy_association" "deploy" {
     type       = "namespace"
     namespaces = ["web-${var.release}"]
   }
+}
+
+data "aws_eks_addon_version" "coredns" {
+  addon_name         = "coredns"
+  kubernetes_version = aws_eks_cluster.shop.version
+}
+
+resource "aws_eks_addon" "coredns" {
+  cluster_name                = aws_eks_cluster.shop.name
+  addon_name                  = "coredns"
+  addon_version               = data.aws_eks_addon_version.coredns.version
+  configuration_values        = jsonencode({ replicaCount = var.release })
+  resolve_conflicts_on_update = "OVERWRITE"
+  tags                        = local.tags
+}
+
+resource "aws_eks_pod_identity_association" "web" {
+  cluster_name    = aws_eks_cluster.shop.name
+  namespace       = "default"
+  service_account = "web"
+  role_arn        = aws_iam_role.this[local.is_first ? "deploy" : "node"].arn
+  tags            = local.tags
+}
+
+resource "aws_iam_openid_connect_provider" "shop" {
+  url            = aws_eks_cluster.shop.identity[0].oidc[0].issuer
+  client_id_list = ["sts.amazonaws.com"]
 }
 
 data "aws_eks_cluster_auth" "shop" {

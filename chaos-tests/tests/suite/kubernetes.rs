@@ -1,17 +1,20 @@
-//! Tests of EKS with upstream Kubernetes, the AWS CLI and kubectl.
+//! Tests of EKS with upstream Kubernetes, the AWS CLI and kubectl. Each runs alone, because all endpoints have the same port.
 
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::need::{Need, require};
-use chaos_tests::{Installation, Options, Runtime, binary, python, report};
-use std::fs::File;
+use chaos_tests::{Installation, Options, Runtime, binary, kubernetes, python, report};
 use std::process::Command;
 use std::time::Duration;
 
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
 const GUIDE: &str = include_str!("../../../deploy/docs/how-to/kubernetes.md");
-const BUILD_IMAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/kubernetes/images.sh");
-const CACHED_IMAGES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/kubernetes-images");
+/// The guides that continue with the application of the first.
+const FURTHER_GUIDES: &str = concat!(
+    include_str!("../../../deploy/docs/how-to/kubernetes-ingress.md"),
+    include_str!("../../../deploy/docs/how-to/kubernetes-pod-roles.md"),
+    include_str!("../../../deploy/docs/how-to/kubernetes-volumes.md"),
+);
 
 const NEEDS: &[Need] = &[
     Need::Root,
@@ -52,14 +55,10 @@ fn run(command: &mut Command) -> String {
 async fn run_script(options: Options, name: &str, stages: &[&str]) {
     require(NEEDS);
 
-    let lock = File::create(format!("{CACHED_IMAGES}.lock")).unwrap();
-    lock.lock().unwrap();
-    run(Command::new("bash").args([BUILD_IMAGES, "--no-push", "--output", CACHED_IMAGES]));
-    drop(lock);
-
-    let installation = Installation::start(options).await;
+    let archives = kubernetes::archives();
+    let installation = Installation::start_alone(options).await;
     let status = client(&installation, &python::program())
-        .env("BARQUE_TEST_KUBERNETES_IMAGES", CACHED_IMAGES)
+        .env("BARQUE_KUBERNETES_IMAGES", archives)
         .arg(format!("{}/python/{name}", env!("CARGO_MANIFEST_DIR")))
         .arg(installation.file_path())
         .arg(installation.scratch_dir())
@@ -75,16 +74,18 @@ async fn run_script(options: Options, name: &str, stages: &[&str]) {
 async fn guide_works_without_cached_images() {
     require(NEEDS);
 
-    let mut blocks = GUIDE.split("```sh\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
+    let guides = GUIDE.replace("## Upgrade", FURTHER_GUIDES);
+    let mut blocks = guides.split("```sh\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
     assert_eq!(blocks.next().map(str::trim), Some("sudo barque dev --kubernetes-nodes"));
-    let installation = Installation::start(with_nodes()).await;
+    let installation = Installation::start_alone(Options { has_backups: true, ..with_nodes() }).await;
 
     let script = blocks
         .collect::<String>()
-        .replace("cargo xtask kubernetes-images", &format!("bash '{BUILD_IMAGES}'"))
-        .replace("8080", &installation.ports().extra(0).to_string());
+        .replace("8080", &installation.ports().extra(0).to_string())
+        .replace("8081", &installation.ports().extra(1).to_string());
     let output = run(client(&installation, "bash")
-        .args(["-euxc", &script])
+        .args(["-euxc", &format!("barque() {{ \"$BARQUE\" \"$@\"; }}\n{script}")])
+        .env("BARQUE_KUBERNETES_IMAGES", installation.scratch_dir().join("images"))
         .current_dir(installation.scratch_dir())
         .env("KUBECONFIG", installation.scratch_dir().join("kubeconfig")));
 

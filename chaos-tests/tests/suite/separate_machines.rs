@@ -11,6 +11,7 @@ mod first_hour;
 mod forwarding;
 mod grpc_clients;
 mod incidents;
+mod kubernetes;
 mod lifecycle;
 mod maintenance;
 mod network;

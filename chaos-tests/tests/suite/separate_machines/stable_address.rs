@@ -16,7 +16,7 @@ use std::process::{Child, Command, Stdio};
 pub(super) const PAGES: [&str; 1] = ["how-to/stable-address.md"];
 
 const MASTERS: [&str; 3] = ["master-1", "master-2", "master-3"];
-const SITE_ADDRESS: &str = "10.0.100.1";
+pub(super) const SITE_ADDRESS: &str = "10.0.100.1";
 const SPARE_ADDRESS: &str = "10.0.100.2";
 const API_ADDRESS: &str = "10.0.100.3";
 const IPV6_ADDRESS: &str = "fd00::100";
@@ -32,7 +32,7 @@ impl Drop for Outsider {
 }
 
 impl Outsider {
-    fn start_client(site: &Site) -> Self {
+    pub(super) fn start_client(site: &Site) -> Self {
         let mut command = site.outside(need::python());
         command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/python/steady_client.py"));
         command.arg(format!("http://{SITE_ADDRESS}/")).stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -40,7 +40,7 @@ impl Outsider {
     }
 
     /// Waits until the site serves, reports the client's requests since the last phase, and returns the failed ones.
-    fn end_phase(&mut self, site: &Site, phase: &str) -> u64 {
+    pub(super) fn end_phase(&mut self, site: &Site, phase: &str) -> u64 {
         site["client"]
             .wait_until(&format!("for i in $(seq 60); do curl -sSf -m 1 http://{SITE_ADDRESS}/; done"));
         writeln!(self.0.stdin.as_mut().unwrap()).unwrap();
@@ -56,7 +56,7 @@ fn output(command: &mut Command) -> String {
 }
 
 /// Waits until exactly one of the running `hosts` has `address`, and returns it.
-fn holder<'a>(site: &Site, hosts: [&'a str; 3], address: &str) -> &'a str {
+pub(super) fn holder<'a>(site: &Site, hosts: [&'a str; 3], address: &str) -> &'a str {
     let holds =
         |host: &&str| site[host].is_on() && site[host].run("ip address").contains(&format!(" {address}/"));
     let mut holders = Vec::new();
